@@ -83,8 +83,6 @@
 //! | [`env`](mod@env) | clock, network and disk of a node, which a simulation replaces |
 //! | [`telemetry`] | metrics, and the context of traces |
 //!
-//! Internals that stay public for older programs are hidden from these pages.
-//!
 //! # Cargo features
 //!
 //! | feature | adds |
@@ -96,45 +94,24 @@
 //!
 //! The manual, which comes with synod's source code, has a tutorial, the guarantees and limits, and the steps to operate a cluster.
 
-// Imports go in one direction: from `wire` at the bottom over `storage` and `cluster`, `driver` and `actor`, `inbound`, `node`, `services`
-// and `start` up to `sim`.
-pub mod actor;
+mod api;
+mod backup;
+mod extensions;
+mod health;
 #[doc(hidden)]
-pub mod address;
-mod boxed_join;
-pub mod cache;
-#[doc(hidden)]
-pub mod cluster;
-pub mod driver;
-pub mod env;
-pub mod error;
-mod idle_time;
-mod inbound;
-mod log_throttle;
-pub mod node;
-#[doc(hidden)]
-pub mod overload;
+pub mod internal;
 pub mod prelude;
-#[doc(hidden)]
-pub mod retry;
-#[doc(hidden)]
-pub mod scope;
-pub mod services;
 #[cfg(feature = "sim")]
 pub mod sim;
 mod start;
-#[doc(hidden)]
-pub mod storage;
-pub mod telemetry;
-mod wait_graph;
-pub mod wire;
 
-// What the derives generate names `::synod`, here too.
+// The derives name `::synod`, here too.
 extern crate self as synod;
 
 #[doc(hidden)]
 pub use actix;
-pub use node::Node;
+pub use api::{actor, cache, driver, env, error, node, services, telemetry, wire};
+pub use synod_cluster::node::Node;
 pub use synod_macros::{Remote, Wire, actor, entity, interface};
 pub use synod_protocols as protocols;
 pub use synod_transport as transport;

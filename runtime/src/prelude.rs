@@ -17,10 +17,12 @@ pub use crate::error::{AskError, Cause, Outcome};
 pub use crate::node::{
     Group, Groups, LinkThread, Machine, Node, NodeBuilder, NodeConfig, RaftConfig, ServiceError, StartError,
 };
+pub use crate::node::{NodeOperations, StoppedNode, TlsFiles};
 pub use synod_transport::{Authority, Identity, IdentityError, PeerName, Validity};
 
 // Entities, the cluster that hosts them, and its map.
 pub use crate::services::entities::{CallError, RetryPolicy, StepError, Workflow, WorkflowError};
+pub use crate::services::entities::{ClusterEntities, EntityCall, EntityWorkflows, NodeEntities};
 pub use crate::services::entities::{EntitiesOf, Entity, EntityKind, EntityOptions, Kinds, Live, Receive};
 pub use crate::services::kv::Kv;
 pub use crate::services::members::Cluster;

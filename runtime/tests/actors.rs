@@ -13,6 +13,7 @@ mod hostile;
 mod limits;
 mod local;
 mod manifests;
+mod members;
 mod noise;
 mod policy;
 mod quic;

@@ -10,12 +10,11 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::{join_all, try_join_all};
 use synod::driver::Frozen;
-use synod::node::{Group, Node, RaftConfig, ServiceError};
+use synod::node::{Group, LogOptions, Node, RaftConfig, ServiceError};
 use synod::services::kv::{Call, Consistency, Expect, Put};
 use synod::services::replicated::{Change, DEADLINE, NoSuccessor, ReplicaCause, ReplicaError, Replicated};
 use synod::services::{Applied, Outcome, StateMachine, decode_command};
 use synod::sim::{Simulation, simulate};
-use synod::storage::LogOptions;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::counter::Counter;
@@ -314,7 +313,7 @@ async fn run_by(cluster: &Cluster, group: &Group) -> BTreeMap<&'static str, Repl
 }
 
 fn numbers(names: &[&str]) -> std::collections::BTreeSet<synod::protocols::NodeId> {
-    names.iter().map(|name| synod::address::node_id(&named(name))).collect()
+    names.iter().map(|name| synod::internal::wire::address::node_id(&named(name))).collect()
 }
 
 fn voters(names: &[&str]) -> Change {
@@ -333,8 +332,10 @@ fn members_come_and_go_and_the_leader_goes_too() {
         assert_eq!(replicas["c"].query_here((), DEADLINE).await.expect("c has it all").0, 5);
 
         let leader = replicas["a"].leader().await;
-        let stays: Vec<&str> =
-            NAMES.into_iter().filter(|name| synod::address::node_id(&named(name)) != leader).collect();
+        let stays: Vec<&str> = NAMES
+            .into_iter()
+            .filter(|name| synod::internal::wire::address::node_id(&named(name)) != leader)
+            .collect();
         replicas["a"].change_members(&voters(&stays), TIMEOUT).await.expect("the leader goes");
         let status = replicas[stays[0]].status().await.expect("a status");
         assert_eq!(status.voters, numbers(&stays));
@@ -350,7 +351,7 @@ fn leadership_is_handed_over_from_anywhere_and_never_to_who_cannot_lead() {
         let cluster = Cluster::new(simulation, RaftConfig::default()).await;
         let replicas = run_by(&cluster, &Group::of(["a", "b"]).others(["c"])).await;
         replicas["a"].execute(&5, DEADLINE).await.expect("two of two");
-        let number = |name: &str| synod::address::node_id(&named(name));
+        let number = |name: &str| synod::internal::wire::address::node_id(&named(name));
         let leader = replicas["a"].leader().await;
         let (first, second) = if leader == number("a") { ("a", "b") } else { ("b", "a") };
         let asked =
@@ -380,7 +381,8 @@ fn a_read_is_confirmed_by_a_round_where_its_caller_wants_it_and_under_a_lease_ot
         maps[0].get("k", Consistency::Linearizable).await.expect("a leader");
         sleep(Duration::from_secs(2)).await;
         let leader = maps[0].status().await.expect("a status").leader.expect("a leader");
-        let leads = NAMES.iter().position(|name| synod::address::node_id(&named(name)) == leader);
+        let leads =
+            NAMES.iter().position(|name| synod::internal::wire::address::node_id(&named(name)) == leader);
         let (node, map) = leads.map(|at| (&nodes[at], &maps[at])).expect("one of them");
         let said = async |consistency| {
             let before = sent(node, "raft");

@@ -7,9 +7,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use synod::node::{LinkThread, Node, NodeBuilder, NodeConfig, RestingFault, Restored, StartError};
+use synod::internal::storage::{BackupReader, OpenError};
+use synod::node::{
+    LinkThread, Node, NodeBuilder, NodeConfig, NodeOperations, RestingFault, Restored, StartError,
+    StoppedNode,
+};
 use synod::services::kv::{Call, Consistency, Expect, Put};
-use synod::storage::{BackupReader, OpenError};
 use synod::transport::{Authority, Identity, PeerName, Role, Validity};
 use tokio::time::{Instant, sleep};
 

@@ -17,6 +17,7 @@ mod records;
 mod recoverability;
 mod register_backups;
 mod registers;
+mod renewed_incarnation;
 mod rows;
 mod scale;
 mod served_work;
@@ -30,6 +31,7 @@ mod verdict;
 mod wire_compatibility;
 
 use synod::Node;
+use synod::node::NodeOperations;
 use synod::protocols::sim::FaultKind;
 use synod::sim::simulate;
 use synod::sim::study::{Options, Studied, study};

@@ -3,15 +3,15 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use synod::address::ProtocolId;
-use synod::cluster::{Inbox, Spoken};
+use synod::internal::actors::links::{Inbox, Spoken};
+use synod::internal::wire::address::ProtocolId;
+use synod::internal::wire::traced;
 use synod::prelude::*;
 use synod::protocols::SessionId;
 use synod::protocols::sim::{FaultKind, NetworkConfig, Tally};
 use synod::sim::study::{Options, Studied, study};
 use synod::sim::{Datagrams, Medium, simulate_on};
 use synod::transport::BulkReceiver;
-use synod::wire::traced;
 
 fn sound(seed: u64) -> Studied {
     let options = Options { medium: Medium::Quic, duration: Duration::from_secs(10), ..Options::default() };

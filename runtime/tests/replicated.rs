@@ -11,9 +11,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::{join_all, try_join_all};
-use synod::address::node_id;
 use synod::env::Env;
-use synod::node::{Node, RaftConfig};
+use synod::internal::cluster::kv::Command;
+use synod::internal::cluster::replicated::{ActorForwarder, Ask, Forward, LeaderReply, LeaderRequest};
+use synod::internal::storage::SimDisk;
+use synod::internal::wire::address::node_id;
+use synod::node::{LogOptions, Node, RaftConfig};
 use synod::prelude::*;
 use synod::protocols::log::SessionTag;
 use synod::protocols::raft::Role;
@@ -21,14 +24,10 @@ use synod::protocols::sim::NetworkConfig;
 use synod::protocols::{ClientId, LogIndex};
 use synod::services::Outcome;
 use synod::services::kv::{
-    Call, Command, Consistency, DeleteOutcome, EventKind, Expect, Kv, KvCause, Map, Put, PutOutcome, Range,
+    Call, Consistency, DeleteOutcome, EventKind, Expect, Kv, KvCause, Map, Put, PutOutcome, Range,
 };
-use synod::services::replicated::{
-    ActorForwarder, Ask, DEADLINE, Forward, LeaderReply, LeaderRequest, Proof, ReplicaCause, ReplicaError,
-    Replicated,
-};
+use synod::services::replicated::{DEADLINE, Proof, ReplicaCause, ReplicaError, Replicated};
 use synod::sim::{Simulation, simulate};
-use synod::storage::{LogOptions, SimDisk};
 use synod::telemetry::Metrics;
 use synod::transport::PeerName;
 use tokio::time::{Instant, sleep, timeout};

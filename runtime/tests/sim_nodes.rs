@@ -9,9 +9,8 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use synod::env::Env;
-use synod::node::{Node, NodeBuilder};
+use synod::node::{LogOptions, Node, NodeBuilder, NodeOperations};
 use synod::sim::Simulation;
-use synod::storage::LogOptions;
 use synod::transport::PeerName;
 use tokio::time::sleep;
 

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::Duration;
 
+use synod::node::LogOptions;
 use synod::prelude::*;
-use synod::storage::LogOptions;
 use tempfile::TempDir;
 
 use crate::mode::Mode;

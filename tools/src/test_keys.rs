@@ -1,6 +1,6 @@
 //! Keys of Byzantine groups that follow from names, so that the processes of a run share no files. They are not secret.
 
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 use synod_bft::{Roster, SecretKey};
 
 use crate::processes::CLIENT;

@@ -12,7 +12,7 @@ use actix_web::{FromRequest, Handler, Responder};
 use serde::de::DeserializeOwned;
 use synod::actor::{Remote, Scope};
 use synod::node::{ConfigError, Node, NodeBuilder, TrialCopy};
-use synod::services::entities::{EntityKind, EntityOptions, HostedEntity, Kinds, Projection};
+use synod::services::entities::{EntityKind, EntityOptions, HostedEntity, Kinds, NodeEntities, Projection};
 use synod::services::locks::Ownership;
 use synod::services::singletons::{Schedule, ScheduledRun};
 use synod_discovery::config::ConfigCentre;

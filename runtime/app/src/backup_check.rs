@@ -7,9 +7,10 @@ use std::{fs, panic};
 
 use clap::Args;
 use serde_json::{Value, json};
+use synod::internal::entities::{BackupTrial, TrialCount};
 use synod::node::NodeConfig;
 use synod::services::backup::ArchiveContents;
-use synod::services::entities::{BackupTrial, Kinds, TrialCount};
+use synod::services::entities::Kinds;
 
 use crate::app::App;
 use crate::cli::backup::{Description, StoredBackup, newest_complete};

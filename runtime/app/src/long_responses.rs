@@ -11,7 +11,7 @@ use actix_web::http::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use actix_web::http::{ConnectionType, StatusCode};
 use actix_web::web::{Bytes, Data};
 use actix_web::{HttpMessage, HttpResponse};
-use synod::actor::{CallerShare, ShareCharge};
+use synod::internal::actors::actor::{CallerShare, ShareCharge};
 use synod::services::Outcome;
 use synod::services::entities::Principal;
 use synod_gateway::{ConnectionLimit, HttpError};

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use synod::node::{ConfigError, Node};
 use synod::services::ServiceError;
-use synod::services::entities::{EntityOptions, Kinds};
+use synod::services::entities::{EntityOptions, Kinds, NodeEntities};
 use synod::services::members::Cluster;
 
 use crate::settings::Source;

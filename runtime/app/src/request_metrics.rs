@@ -9,7 +9,7 @@ use actix_web::dev::{self, ResourceMap, ServiceRequest, ServiceResponse};
 use actix_web::http::{Method, StatusCode, Uri};
 use actix_web::{HttpMessage, HttpRequest};
 use futures_util::future::BoxFuture;
-use synod::actor::counted_address;
+use synod::internal::actors::actor::counted_address;
 use synod::node::{Node, Problem, Service, Serving};
 use synod::services::entities::Principal;
 use synod::telemetry::{Counter, CounterFamily, Histogram};

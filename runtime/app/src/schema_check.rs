@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use synod::services::entities::SchemaDifference;
+use synod::internal::wire::schema_changes::difference::SchemaDifference;
 use ureq::Agent;
 use ureq::http::Request;
 

@@ -16,11 +16,12 @@ use actix_web::web::{Data, FormConfig, JsonConfig, PathConfig, QueryConfig, Serv
 use actix_web::{Error, HttpServer, ResponseError};
 use futures_util::{FutureExt, TryFutureExt};
 use socket2::SockRef;
-use synod::actor::CallRules;
 use synod::error::Cause;
+use synod::internal::actors::actor::CallRules;
+use synod::internal::actors::overload::RequestMark;
+use synod::internal::telemetry::TraceSpan;
 use synod::node::Node;
-use synod::overload::RequestMark;
-use synod::telemetry::{Gauge, TraceSpan};
+use synod::telemetry::Gauge;
 use synod_gateway::{
     ConnectionLimit, LoadShedder, ReloadingTls, end_request_span, request_span, with_true_outcome,
 };
@@ -31,14 +32,13 @@ use crate::abandoned_requests::{RunningRequest, has_abandoned_requests};
 use crate::cli::failure::Failure;
 use crate::client_address::TrustedProxies;
 use crate::http::HttpError;
-use crate::long_responses;
-use crate::methods;
 use crate::public_port::{self, HANDSHAKE_TIME, POLL_INTERVAL, PortDrain, REUSE_TIME};
 use crate::request_metrics::{RequestCounter, RequestMetrics};
 use crate::serving_probe::ServingProbe;
 use crate::settings::Settings;
 use crate::startup::StepFuture;
 use crate::token_end::keep_private;
+use crate::{long_responses, methods};
 
 /// Maximum time for open requests after a stop.
 const GRACE_SECONDS: u64 = 5;

@@ -9,17 +9,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::{BoxFuture, LocalBoxFuture};
+use synod::internal::ProgramMachines;
+use synod::internal::wire::schema_changes::accepted_changes::WaivedChanges;
 use synod::node::{
     BackupError, Drain, Groups, HttpConfig, Node, NodeConfig, Problem, ProblemKind, Profile, Service,
     TrialCopy,
 };
 use synod::protocols::small_code::CollectMap;
-use synod::services::entities::WaivedChanges;
-use synod::services::entities::{EntityOptions, Kinds};
+use synod::services::ServiceError;
+use synod::services::entities::{EntityOptions, Kinds, NodeEntities};
 use synod::services::kv::KvLimits;
 use synod::services::members::{Cluster, Entry};
 use synod::services::registers::Registers;
-use synod::services::{ProgramMachines, ServiceError};
 use synod::transport::PeerName;
 
 use crate::cli::failure::Failure;

@@ -6,7 +6,7 @@ use actix_web::http::StatusCode;
 use actix_web::http::header::{HeaderValue, VARY};
 use actix_web::web::{Data, Path};
 use actix_web::{HttpRequest, HttpResponse};
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 use synod::node::{Node, Service};
 use synod::protocols::small_code::SortCold;
 

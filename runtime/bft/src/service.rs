@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use serde_json::Value;
-use synod::address::node_id;
+use synod::internal::wire::address::node_id;
 use synod::node::{BackupError, BackupPart, CopySet, Drain, Problem, ProblemKind, Service};
 use synod::prelude::{ActorSystem, Node};
 use synod::protocols::prng::Prng;

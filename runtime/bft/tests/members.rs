@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use synod::internal::storage::{read_page, write_page};
 use synod::prelude::Outcome;
 use synod::sim::Medium;
-use synod::storage::{read_page, write_page};
 use synod_bft::{BftCause, ByzantineNode, Roster};
 use tokio::time::sleep;
 

@@ -3,7 +3,7 @@
 use std::io::{self, Read};
 
 use futures_util::future::join_all;
-use synod::actor::CallRules;
+use synod::internal::actors::actor::CallRules;
 use synod::prelude::*;
 use synod::protocols::{LogIndex, LogTime};
 use synod_bft::{BftCause, BftError, ByzantineNode, Roster};

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use synod::address::stable_hash;
 use synod::env::Clock;
+use synod::internal::wire::address::stable_hash;
+use synod::node::LogOptions;
 use synod::prelude::*;
 use synod::protocols::Timestamp;
 use synod::sim::{Medium, simulate_on};
-use synod::storage::LogOptions;
 use synod_bft::{BftClient, Byzantine, ByzantineNode, Participant, Roster, SecretKey};
 use tokio::time::{Instant, sleep};
 

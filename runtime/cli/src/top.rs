@@ -4,7 +4,7 @@ use std::io::{IsTerminal, stdout};
 use std::time::Duration;
 
 use clap::Args;
-use synod::telemetry::{LoadKey, LoadRow, time_text};
+use synod::internal::telemetry::{LoadKey, LoadRow, time_text};
 use synod_dashboard::top::TopReport;
 
 use crate::client::{Client, Connection, Path, Request, TimeLimit};

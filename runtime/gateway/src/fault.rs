@@ -2,19 +2,20 @@
 //!
 //! The body is JSON: `error` in words, and `outcome` wherever a write may be in doubt.
 
-use serde_json::json;
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use actix_web::http::header::{ALLOW, RETRY_AFTER, WWW_AUTHENTICATE};
 use actix_web::{HttpResponse, ResponseError};
 use serde::Serialize;
+use serde_json::json;
 use synod::error::{AskError, Cause, outcome_text};
+use synod::internal::cluster::members::LeaderDrainError;
 use synod::node::GroupError;
 use synod::protocols::{LogIndex, Outcome};
 use synod::services::entities::PlacementError;
 use synod::services::kv::{KvCause, KvError};
-use synod::services::members::{DepartureError, LeaderDrainError, UpgradeError};
+use synod::services::members::{DepartureError, UpgradeError};
 use synod::services::registers::{RegisterCause, RegisterError};
 use synod::services::replicated::ReplicaCause;
 

@@ -9,7 +9,7 @@ use actix_web::{Error, HttpResponse, HttpResponseBuilder};
 use serde_json::Value;
 use synod::Node;
 use synod::error::{Outcome, outcome_text};
-use synod::overload::RequestMark;
+use synod::internal::actors::overload::RequestMark;
 
 /// The body of an error. It stays with the response, also if a middleware compresses the body.
 struct ErrorBody(Value);

@@ -9,7 +9,8 @@ use std::process::ExitCode;
 
 use bytes::BytesMut;
 use serde_json::Value;
-use synod::wire::{Form, JSON_NUMBER, decode, encode, normalize_json};
+use synod::internal::wire::{JSON_NUMBER, normalize_json};
+use synod::wire::{Form, decode, encode};
 use synod_app::cli::processes::{Place, prepare};
 use synod_app::prelude::*;
 use synod_proxy::GatewayApp;
@@ -86,7 +87,7 @@ fn a_number_is_stored_as_a_scalar_and_keeps_its_digits() {
         assert_eq!(encoded(&json!(plain), form), encoded(&plain, form));
         let long: Value = serde_json::from_str("[1.50, 123456789012345678901234567890, -0]").unwrap();
         assert_eq!(decode::<Value>(&encoded(&long, form), 1_000).unwrap(), long);
-        assert_eq!(synod::services::entities::json_of(&encoded(&long, form)).unwrap(), long);
+        assert_eq!(synod::internal::wire::json::untyped::json_of(&encoded(&long, form)).unwrap(), long);
     }
 }
 

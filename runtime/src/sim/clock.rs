@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use synod_actors::env::Clock;
+use synod_actors::idle_time::TimeSkips;
+use synod_actors::overload::ThreadTurn;
 use synod_protocols::Timestamp;
 use tokio::time::Instant;
-
-use crate::env::{Clock, TimeSkips};
-use crate::overload::ThreadTurn;
 
 /// The first of January 2026, from which the wall clock of every simulation starts.
 const EPOCH: Duration = Duration::from_secs(1_767_225_600);

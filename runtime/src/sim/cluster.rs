@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
+use synod_actors::env::Env;
+use synod_cluster::node::Node;
 use synod_protocols::prng::Prng;
 use synod_protocols::sim::NetworkConfig;
 use synod_protocols::vec_map::VecMap;
@@ -16,10 +18,10 @@ use synod_transport::PeerName;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::env::Env;
-use crate::node::{Node, NodeBuilder};
+use crate::extensions::NodeOperations;
 use crate::sim::outcome::Outcome;
 use crate::sim::simulation::{Simulation, simulate};
+use crate::start::NodeBuilder;
 
 const CLUSTER: &str = "sim";
 const PORT: u16 = 7000;

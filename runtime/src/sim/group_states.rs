@@ -3,9 +3,9 @@
 use std::io::Read;
 use std::path::Path;
 
-use crate::services::entities::PoolName;
-use crate::services::replicated::service_of_part;
-use crate::storage::{ArchiveReader, BackupReader, SectionHeader};
+use synod_cluster::replicated::service_of_part;
+use synod_entities::PoolName;
+use synod_storage::{ArchiveReader, BackupReader, SectionHeader};
 
 /// The state of one group in a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -17,7 +17,6 @@ mod seeds;
 mod simulation;
 mod skip;
 mod spawner;
-#[doc(hidden)]
 pub mod study;
 mod trace;
 mod wake_delay;
@@ -29,11 +28,13 @@ pub use group_states::{GroupState, group_states};
 pub use network::Medium;
 pub use network_faults::Datagrams;
 #[doc(hidden)]
-pub use noise::{Deaf, gossip, noise, unreachable_term};
+pub use noise::{gossip, noise, unreachable_term};
 pub use outcome::Outcome;
 pub use process::spend;
 #[doc(hidden)]
 pub use recovery::{recover, restore};
 pub use seeds::{for_each_seed, seeds};
 pub use simulation::{Simulation, simulate, simulate_on};
+#[doc(hidden)]
+pub use synod_actors::links::Deaf;
 pub use trace::{Roll, Trace};

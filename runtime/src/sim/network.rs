@@ -7,13 +7,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_actors::env::{Network, NetworkError, Open};
 use synod_protocols::NodeId;
 use synod_transport::memory::{self, MemoryTransport, Verdict};
 use synod_transport::simulated::{self, Wall};
 use synod_transport::{Config, Peer, PeerName, StartError, Transport};
+use synod_wire::address::node_id;
 
-use crate::address::node_id;
-use crate::env::{Network, NetworkError, Open};
 use crate::sim::network_faults::NetworkFaults;
 use crate::sim::spawner::SpawnSender;
 use crate::sim::trace::Trace;

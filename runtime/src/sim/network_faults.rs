@@ -9,9 +9,8 @@ use synod_protocols::prng::Prng;
 use synod_protocols::sim::{FaultKind, Network as FaultModel, NetworkConfig, Tally};
 use synod_protocols::{NodeId, Timestamp};
 use synod_transport::PeerName;
+use synod_wire::address::node_id;
 use tokio::time::Instant;
-
-use crate::address::node_id;
 
 /// The datagrams that paths of the simulated network carry, one of them drawn for each simulation: the least that QUIC asks for (RFC
 /// 9000 §14), IPv6 without more, Ethernet, and more than the transport ever tries.

@@ -2,78 +2,20 @@
 //!
 //! Whoever says it has a certificate of the cluster's authority, and is in no group: no lie of a voter is among it.
 
-use std::sync::Arc;
-
 use bytes::{Bytes, BytesMut};
-use futures_util::future::BoxFuture;
-use parking_lot::Mutex;
+use synod_cluster::driver::put_message;
+use synod_cluster::node::PAIRS;
+use synod_cluster::topics::interest::{Change, TopicNumber, Version};
+use synod_cluster::topics::{Notice, TopicFrame};
 use synod_protocols::delivery::{self, Delivery};
 use synod_protocols::liveness::{self, Liveness};
 use synod_protocols::log::Position;
 use synod_protocols::prng::Prng;
 use synod_protocols::raft::{Message, Raft};
-use synod_protocols::vec_map::VecMap;
 use synod_protocols::{LogIndex, Protocol, Term};
-use synod_transport::{
-    BulkReceiver, CloseReason, Frames, Lane, Link, Peer, PeerName, Receiver, Refusal, Undelivered,
-};
-
-use crate::address::{MachineId, ProtocolId};
-use crate::cluster::{Admission, Greetings, Origin};
-use crate::driver::put_message;
-use crate::error::{AskError, Cause};
-use crate::node::PAIRS;
-use crate::services::topics::interest::{Change, TopicNumber, Version};
-use crate::services::topics::{Notice, TopicFrame};
-use crate::wire::{Call, Form, Grant, Head, Load, encode};
-
-/// Keeps the links that it is given, and hears nothing.
-#[derive(Default)]
-pub struct Deaf {
-    links: Mutex<VecMap<PeerName, Arc<dyn Link>>>,
-}
-
-impl Deaf {
-    /// The links that are there.
-    #[must_use]
-    pub fn links(&self) -> Vec<Arc<dyn Link>> {
-        self.links.lock().values().cloned().collect()
-    }
-}
-
-impl Receiver for Deaf {
-    fn connected(&self, link: Arc<dyn Link>) {
-        self.links.lock().insert(link.peer().name.clone(), link);
-    }
-
-    fn interrupted(&self, _: &Arc<dyn Link>, _: &CloseReason) {}
-
-    fn resumed(&self, _: &Arc<dyn Link>) {}
-
-    fn returned(&self, _: &Arc<dyn Link>, _: Frames, _: Undelivered, _: &CloseReason) {}
-
-    fn disconnected(&self, peer: &Peer, session: u64, _: CloseReason) {
-        let mut links = self.links.lock();
-        if links.get(&peer.name).is_some_and(|link| link.session() == session) {
-            links.remove(&peer.name);
-        }
-    }
-
-    fn frames(&self, _: &Arc<dyn Link>, _: Lane, _: Frames) {}
-
-    fn datagram(&self, _: &Arc<dyn Link>, _: Bytes) {}
-
-    fn bulk(&self, _: &Arc<dyn Link>, _: Bytes, _: Box<dyn BulkReceiver>) -> Option<BoxFuture<'static, ()>> {
-        None
-    }
-
-    fn refused(&self, _: Refusal) {}
-
-    /// The greeting of a node that has entered no cluster. A member without one is refused.
-    fn greeting(&self, peer: &PeerName) -> Vec<u8> {
-        Greetings::new(Admission::new(peer.clone(), Origin::default())).for_peer(peer).to_vec()
-    }
-}
+use synod_wire::address::{MachineId, ProtocolId};
+use synod_wire::error::{AskError, Cause};
+use synod_wire::{Call, Form, Grant, Head, Load, encode};
 
 /// The body of a frame, of which `target` is an actor that there is.
 #[must_use]

@@ -10,11 +10,11 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use synod_actors::overload::ThreadTurn;
+use synod_wire::scope::replace_thread_turn;
 use tokio::task::{AbortHandle, LocalSet};
 use tokio::time::{Sleep, sleep};
 
-use crate::overload::ThreadTurn;
-use crate::scope::replace_thread_turn;
 use crate::sim::wake_delay::WakeDelay;
 
 /// Lets the running handler take `time` in a simulation, as if it computed for so long. On a real node it does nothing.

@@ -3,17 +3,18 @@
 use std::error::Error;
 use std::path::Path;
 
+use synod_actors::env::Env;
+use synod_actors::links::ClusterIdentity;
+use synod_cluster::members::{read_identity, write_identity};
 use synod_macros::boxed;
+use synod_storage::{DamagedLog, Keys, KeysOptions, LogOptions, OpenKeys, OpenStore, Store};
+use synod_telemetry::Metrics;
 use synod_transport::PeerName;
+use synod_wire::address::node_id;
 use tokio::sync::oneshot;
 
-use crate::address::node_id;
-use crate::cluster::ClusterIdentity;
-use crate::env::Env;
-use crate::services::members::{read_identity, write_identity};
-use crate::services::offline::{self, Remains, RestoreOptions};
-use crate::storage::{DamagedLog, Keys, KeysOptions, LogOptions, OpenKeys, OpenStore, Store};
-use crate::telemetry::Metrics;
+use crate::backup::offline;
+use crate::backup::offline::{Remains, RestoreOptions};
 
 /// Makes `node` the only voter of its maps and of the store of `registers`, without the other voters of the first map. Gives what it found.
 ///

@@ -10,15 +10,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{FutureExt, LocalBoxFuture};
+use synod_actors::env::{Clock, Env};
+use synod_actors::idle_time::TimeSkips;
 use synod_protocols::NodeId;
 use synod_protocols::prng::Prng;
 use synod_protocols::sim::{FaultKind, NetworkConfig, Tally};
 use synod_protocols::vec_map::VecMap;
+use synod_storage::SimDisk;
 use synod_transport::PeerName;
+use synod_wire::address::{node_id, stable_hash};
 use tokio::time::{Instant, sleep};
 
-use crate::address::{node_id, stable_hash};
-use crate::env::{Clock, Env, TimeSkips};
 use crate::sim::clock::{MachineClock, SimClock};
 use crate::sim::disk_speed::DiskSpeed;
 use crate::sim::network::{Medium, NetworkBackend, SimNetwork};
@@ -29,7 +31,6 @@ use crate::sim::skip::skip_idle_time;
 use crate::sim::spawner::{LocalSpawner, SpawnSender};
 use crate::sim::trace::Trace;
 use crate::sim::wake_delay::WakeDelay;
-use crate::storage::SimDisk;
 
 /// How long a program may take by its own clock, unless it says otherwise.
 const LONGEST: Duration = Duration::from_secs(30 * 24 * 3600);

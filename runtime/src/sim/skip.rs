@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
+use synod_actors::idle_time::TimeSkips;
 use tokio::time::{Instant, sleep};
-
-use crate::env::TimeSkips;
 
 /// Shards and schedules have owners again this long after a start or a crash. Only owners announce timers.
 const SETTLE_TIME: Duration = Duration::from_secs(15);

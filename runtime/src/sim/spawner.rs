@@ -10,13 +10,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use synod_actors::env::Spawner;
 use synod_protocols::prng::Prng;
+use synod_storage::{SimDisk, Worker};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use crate::env::Spawner;
 use crate::sim::disk_speed::DiskSpeed;
 use crate::sim::wake_delay::WakeDelay;
-use crate::storage::{SimDisk, Worker};
 
 /// Maximum virtual time before a disk job.
 const JOB_DELAY_MAX: Duration = Duration::from_millis(2);

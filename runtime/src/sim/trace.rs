@@ -6,9 +6,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use synod_transport::PeerName;
+use synod_wire::address::{node_id, stable_hash};
 use tokio::time::Instant;
-
-use crate::address::{node_id, stable_hash};
 
 /// Two shared, growing hashes; clones add to the same ones.
 #[derive(Clone)]

@@ -9,25 +9,28 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use synod_actors::actor::next_incarnation::next;
+use synod_actors::actor::{ActorSystem, Callers, DeadLetterHook, Limits, Policy, Settings};
+use synod_actors::env::{Env, NetworkError};
+use synod_actors::inbound::SystemError;
+use synod_actors::links::Origin;
+use synod_cluster::node::{Drivers, KV, LinkConfig, Node, NodeConfig, OpenedDisk, RaftConfig};
 use synod_macros::boxed;
 use synod_protocols::Incarnation;
+use synod_storage::{DamagedLog, LogOptions, OpenReport, OpenStore, OtherCopies, RealDisk, SetAside, Store};
+use synod_telemetry::Metrics;
 use synod_transport::{Address, Identity, PeerName, Role, check_endpoint};
 
-use crate::actor::{ActorSystem, Callers, DeadLetterHook, Limits, Policy, Settings, SystemError};
-use crate::cluster::Origin;
-use crate::env::{Env, NetworkError};
-use crate::node::{Drivers, KV, LinkConfig, Node, NodeConfig, OpenedDisk, RaftConfig};
-use crate::services::start_all;
+use crate::extensions::TlsFiles;
 use crate::start::error::StartError;
 use crate::start::identity::{reporting_expiry, watch_certificates};
-use crate::start::incarnation::next;
 use crate::start::link_thread::LinkThread;
 use crate::start::migrate::migrate;
 use crate::start::network::{QuicNetwork, check_identity};
+use crate::start::offline::has_run_alone;
 use crate::start::origin;
 use crate::start::production::{Arbiters, SystemClock, entropy};
-use crate::storage::{DamagedLog, LogOptions, OpenReport, OpenStore, OtherCopies, RealDisk, SetAside, Store};
-use crate::telemetry::Metrics;
+use crate::start::standard_services::start_all;
 
 /// What a node is told before it starts.
 #[must_use = "a builder does nothing until it is started"]
@@ -58,29 +61,14 @@ pub struct NodeBuilder {
     dead_letters: DeadLetterHook,
 }
 
-impl Node {
-    /// A node of `cluster` that is called `name`, to be told the rest.
-    pub fn builder(cluster: &str, name: &str) -> NodeBuilder {
-        NodeBuilder::new(cluster, name, Role::Member)
-    }
-
-    /// A client of `cluster`: an identity that calls actors, and neither votes nor hosts.
-    pub fn client(cluster: &str, name: &str) -> NodeBuilder {
-        NodeBuilder::new(cluster, name, Role::Client)
-    }
-
-    /// Starts a node as its configuration says. Call it in any tokio runtime with timers.
-    ///
-    /// # Errors
-    /// [`StartError`]; nothing runs then.
-    #[boxed]
-    pub async fn start(config: &NodeConfig) -> Result<Self, StartError> {
-        NodeBuilder::from_config(config)?.start().await
-    }
+/// Starts a node as its configuration says.
+#[boxed]
+pub(crate) async fn start_from_config(config: &NodeConfig) -> Result<Node, StartError> {
+    NodeBuilder::from_config(config)?.start().await
 }
 
 impl NodeBuilder {
-    fn new(cluster: &str, name: &str, role: Role) -> Self {
+    pub(crate) fn new(cluster: &str, name: &str, role: Role) -> Self {
         Self {
             cluster: cluster.into(),
             name: name.into(),
@@ -120,7 +108,7 @@ impl NodeBuilder {
             .damaged_log(config.damaged_log)
             .raft(config.raft)
             .link_sessions(config.link);
-        if config.join.is_empty() && config.has_run_alone() {
+        if config.join.is_empty() && has_run_alone(&config) {
             builder.copies = OtherCopies::None;
         }
         if config.kv.clients {
@@ -148,7 +136,7 @@ impl NodeBuilder {
     /// several addresses means all members behind it. With [`Cluster::join`] one address is enough. Without it, name all other nodes: two that do
     /// not know each other have no link. [`NodeBuilder::start`] refuses what is no endpoint.
     ///
-    /// [`Cluster::join`]: crate::services::members::Cluster::join
+    /// [`Cluster::join`]: synod_cluster::members::Cluster::join
     pub fn join<E: Into<String>>(mut self, endpoints: impl IntoIterator<Item = E>) -> Self {
         self.peers
             .extend(endpoints.into_iter().map(|endpoint| Address { endpoint: endpoint.into(), name: None }));

@@ -1,6 +1,7 @@
 //! Lets tests of upgrades imitate the last release.
 
-use crate::cluster::Capability;
+use synod_actors::links::Capability;
+
 use crate::start::builder::NodeBuilder;
 
 impl NodeBuilder {

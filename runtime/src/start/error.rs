@@ -3,10 +3,10 @@
 use std::io;
 use std::path::PathBuf;
 
+use synod_actors::actor::SpawnError;
+use synod_actors::inbound::SystemError;
+use synod_storage::OpenError;
 use synod_transport::{IdentityError, TransportError};
-
-use crate::actor::{SpawnError, SystemError};
-use crate::storage::OpenError;
 
 /// Why a node did not start; nothing runs.
 #[derive(Debug, thiserror::Error)]

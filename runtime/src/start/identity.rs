@@ -3,45 +3,33 @@
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, ready};
+use synod_actors::env::{Clock, Spawner, spawn_boxed};
+use synod_cluster::node::{Node, Problem, ProblemKind, Service, TlsConfig};
+use synod_telemetry::{CERTIFICATES_PERIOD, Certificates, Metrics, Purpose};
 use synod_transport::quic::acceptable;
 use synod_transport::{Identity, RenewError, Revoked};
 
-use crate::env::{Clock, Spawner, spawn_boxed};
-use crate::node::{Node, Problem, ProblemKind, Service, TlsConfig};
 use crate::start::error::StartError;
-use crate::telemetry::{CERTIFICATES_PERIOD, Certificates, Metrics, Purpose};
 
-impl TlsConfig {
-    /// Reads certificate, key, trusted authorities and the list of revoked certificates.
-    ///
-    /// # Errors
-    /// [`StartError::Identity`] names the file and what is wrong with it, [`StartError::Unacceptable`] why no peer would take it.
-    pub fn read(&self) -> Result<Identity, StartError> {
-        let identity = Identity::load(&self.certificate, &self.key, &self.authority)?;
-        let identity = match &self.revoked {
-            Some(list) => identity.revoking(Revoked::load(list)?),
-            None => identity,
-        };
-        acceptable(&identity)
-            .map_err(|reason| StartError::Unacceptable { certificate: self.certificate.clone(), reason })?;
-        Ok(identity)
-    }
+/// Reads certificate, key, trusted authorities and the list of revoked certificates.
+pub(crate) fn read_identity(tls: &TlsConfig) -> Result<Identity, StartError> {
+    let identity = Identity::load(&tls.certificate, &tls.key, &tls.authority)?;
+    let identity = match &tls.revoked {
+        Some(list) => identity.revoking(Revoked::load(list)?),
+        None => identity,
+    };
+    acceptable(&identity)
+        .map_err(|reason| StartError::Unacceptable { certificate: tls.certificate.clone(), reason })?;
+    Ok(identity)
 }
 
-impl Node {
-    /// Lets another certificate of this node, or other trusted authorities, take the place of those before, without losing a message:
-    /// handshakes that begin afterwards use them, links go on. A connection to a peer whose certificate is refused under them is ended,
-    /// and its link goes on over another one if the peer has an acceptable certificate by then.
-    ///
-    /// # Errors
-    /// [`RenewError`] says what is wrong with the identity; everything stays as it was.
-    pub fn renew_identity(&self, identity: &Identity) -> Result<(), RenewError> {
-        self.system().transport().renew(identity)?;
-        if let Some(certificates) = self.metrics().certificates() {
-            hold(certificates, identity);
-        }
-        Ok(())
+/// Lets another certificate of this node, or other trusted authorities, take the place of those before, without losing a message:.
+pub(crate) fn renew_identity(node: &Node, identity: &Identity) -> Result<(), RenewError> {
+    node.system().transport().renew(identity)?;
+    if let Some(certificates) = node.metrics().certificates() {
+        hold(certificates, identity);
     }
+    Ok(())
 }
 
 struct CertificateExpiry(Certificates);

@@ -6,16 +6,16 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, chown};
 use std::path::Path;
 
-use synod_transport::PeerName;
-
-use crate::cluster::FormatLevel;
-use crate::node::NodeConfig;
-use crate::services::members::{
+use synod_actors::links::FormatLevel;
+use synod_cluster::members::{
     STOPPED, check_owner, check_stopped, has_base_level, read_identity, write_level,
 };
+use synod_cluster::node::NodeConfig;
+use synod_storage::{Disk, RealDisk};
+use synod_transport::PeerName;
+
 use crate::start::resting_fault::{RestingFault, refused};
 use crate::start::restored::LOG;
-use crate::storage::{Disk, RealDisk};
 
 /// What a migration has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,26 +28,19 @@ pub enum Migration {
     NoData,
 }
 
-impl NodeConfig {
-    /// Lets this node start on a directory from before a finished upgrade to 0.4.0, as the command `migrate` does. Blocks.
-    ///
-    /// **Stop all nodes of the cluster first, and copy their directories.** Only the copies let you go back.
-    ///
-    /// # Errors
-    /// [`RestingFault`] if the node runs, or the directory is another node's or cannot be written. Nothing changed then.
-    pub fn migrate_all_stopped(&self) -> Result<Migration, RestingFault> {
-        if !self.directory.join(LOG).is_dir() {
-            return Ok(Migration::NoData);
-        }
-        let migrate_locked = |disk: RealDisk| {
-            disk.lock()?;
-            let migration =
-                migrate(&disk, &self.node).and_then(|it| give_to_owner(&self.directory).map(|()| it));
-            disk.unlock();
-            migration
-        };
-        RealDisk::new(&self.directory).and_then(migrate_locked).map_err(refused("migrate", &self.directory))
+/// Lets this node start on a directory from before a finished upgrade to 0.4.0, as the command `migrate` does.
+pub(crate) fn migrate_all_stopped(config: &NodeConfig) -> Result<Migration, RestingFault> {
+    if !config.directory.join(LOG).is_dir() {
+        return Ok(Migration::NoData);
     }
+    let migrate_locked = |disk: RealDisk| {
+        disk.lock()?;
+        let migration =
+            migrate(&disk, &config.node).and_then(|it| give_to_owner(&config.directory).map(|()| it));
+        disk.unlock();
+        migration
+    };
+    RealDisk::new(&config.directory).and_then(migrate_locked).map_err(refused("migrate", &config.directory))
 }
 
 /// The caller has locked the disk. Blocks.

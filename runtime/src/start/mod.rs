@@ -1,27 +1,27 @@
 //! Puts a node together: identity, threads, log, network, services. Prepares and backs up the directories of nodes that do not run.
 //!
-//! [`crate::node`] re-exports the public names.
+//! [`synod_cluster::node`] re-exports the public names.
 
-mod builder;
+pub(crate) mod builder;
 mod earlier_release;
 mod error;
-mod identity;
-mod incarnation;
+pub(crate) mod identity;
 mod link_thread;
-mod migrate;
+pub(crate) mod migrate;
 mod network;
-mod offline;
+pub(crate) mod offline;
 mod origin;
 mod production;
-mod recovery;
+pub(crate) mod recovery;
 mod resting_fault;
 mod restored;
+pub(crate) mod standard_services;
 mod wake_probe;
 
 pub use builder::NodeBuilder;
 pub use error::StartError;
 pub use link_thread::LinkThread;
 pub use migrate::Migration;
-pub use offline::RestingBackup;
+pub use offline::{RestingBackup, replace_damaged_log};
 pub use resting_fault::RestingFault;
 pub use restored::Restored;

@@ -1,14 +1,14 @@
 //! The network of production: QUIC with the node's identity.
 //!
-//! Only joins the seam of [`crate::env`] to the transport.
+//! Only joins the seam of [`synod_actors::env`] to the transport.
 
 use std::sync::Arc;
 
+use synod_actors::env::{Network, NetworkError, Open};
+use synod_cluster::node::LinkConfig;
 use synod_transport::quic::QuicTransport;
 use synod_transport::{Config, Identity, PeerName, Role, StartError, Transport};
 
-use crate::env::{Network, NetworkError, Open};
-use crate::node::LinkConfig;
 use crate::start::link_thread::LinkThread;
 
 /// Opens QUIC endpoints that show one identity.

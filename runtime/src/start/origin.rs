@@ -2,17 +2,16 @@
 
 use std::io;
 
-use synod_protocols::raft::{Raft, Restoration};
-use synod_protocols::{LogIndex, Protocol};
-use synod_transport::PeerName;
-
-use crate::address::{MachineId, stable_hash};
-use crate::cluster::{FormatLevel, MIGRATION_ADVICE, Origin};
-use crate::node::KV;
-use crate::services::members::{
+use synod_actors::links::{FormatLevel, MIGRATION_ADVICE, Origin};
+use synod_cluster::members::{
     check_owner, check_stopped, has_base_level, read_identity, write_base_level, write_owner,
 };
-use crate::storage::{Disk, Store};
+use synod_cluster::node::KV;
+use synod_protocols::raft::{Raft, Restoration};
+use synod_protocols::{LogIndex, Protocol};
+use synod_storage::{Disk, Store};
+use synod_transport::PeerName;
+use synod_wire::address::{MachineId, stable_hash};
 
 /// Reads the origin, and writes the node's name and the base level into a new directory. Blocking.
 ///

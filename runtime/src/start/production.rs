@@ -17,10 +17,10 @@ use rustix::time::{ClockId, clock_gettime};
 use synod_protocols::Timestamp;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-use crate::env::{Clock, Spawner, Start};
 use crate::start::link_thread::LinkThread;
 use crate::start::wake_probe::WakeProbe;
-use crate::storage::{ThreadWorker, Worker};
+use synod_actors::env::{Clock, Spawner, Start};
+use synod_storage::{ThreadWorker, Worker};
 
 /// Monotonic time since this clock was made. On Linux it goes on while the machine is suspended (`CLOCK_BOOTTIME`), so that nobody who wakes
 /// holds a lease or a leader for younger than it is.

@@ -3,8 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::services::offline::OfflineFault;
-use crate::storage::{BackupFault, OpenError};
+use synod_cluster::stopped_replica::error::OfflineFault;
+use synod_storage::{BackupFault, OpenError};
 
 /// Why a node's directory gave no backup, or did not come to hold one.
 #[derive(Debug, thiserror::Error)]

@@ -7,8 +7,9 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use synod_storage::{Disk, OpenError, RESTORING, RealDisk};
+
 use crate::start::resting_fault::{RestingFault, refused};
-use crate::storage::{Disk, OpenError, RESTORING, RealDisk};
 
 /// The parts of a node's directory, of which the log is what makes it one.
 pub(super) const LOG: &str = "log";

@@ -7,9 +7,8 @@ use std::thread;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use synod_telemetry::RecentDelay;
 use tokio::time::Instant;
-
-use crate::telemetry::RecentDelay;
 
 /// Well below 100 ms, the usual period of a quota. Otherwise the thread could sleep through each throttled part.
 const SLEEP_TIME: Duration = Duration::from_millis(30);

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 
 use crate::error::StoreError;
 

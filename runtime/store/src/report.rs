@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use synod::address::node_id;
+use synod::internal::wire::address::node_id;
 use synod::protocols::NodeId;
 use synod::services::members::{MemberState, View};
 

@@ -12,7 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 use synod::services::Outcome;
 use synod_gateway::{HttpError, HttpResult, Right, Route, RouteRequest};
 

@@ -5,12 +5,10 @@ use std::path::Path;
 
 use futures_util::future::{join, join_all};
 use synod::Node;
-use synod::node::BackupError;
-use synod::services::backup::ClusterBackupOptions;
+use synod::node::{BackupError, NodeOperations, RestoreOptions};
+use synod::services::backup::{ArchiveReader, ClusterBackupOptions};
 use synod::services::members::DepartureError;
-use synod::services::offline::RestoreOptions;
 use synod::sim::SimCluster;
-use synod::storage::ArchiveReader;
 use synod_store::{Level, StoreContext, StoreDefinition};
 
 use crate::world::{

@@ -14,13 +14,15 @@ mod services;
 
 use std::panic::catch_unwind;
 
+use synod::internal::cluster::members::SlowCause;
+use synod::internal::storage::SimDisk;
+use synod::node::NodeOperations;
 use synod::protocols::raft::Role;
+use synod::services::entities::ClusterEntities;
 use synod::services::kv::{Call, Consistency, Put};
-use synod::services::members::SlowCause;
 use synod::services::queues::{ReceiverOptions, SenderOptions};
 use synod::services::verdict::Absence;
 use synod::sim::seeds;
-use synod::storage::SimDisk;
 use synod_testkit::poll_every;
 use tokio::time::sleep;
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use synod::address::MachineId;
+use synod::internal::wire::address::MachineId;
 use synod::sim::SimCluster;
 use synod_store::{Level, NodeState, StoreCause, StoreDefinition};
 

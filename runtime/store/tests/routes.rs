@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod::node::{Groups, Node};
+use synod::node::{Groups, Node, NodeOperations};
 use synod::services::kv::KvLimits;
 use synod::services::members::Cluster;
 use synod::transport::{Authority, Identity, Role, Validity};

@@ -1,7 +1,7 @@
 //! Missing volumes and lost replicas: what the stores keep, and what a node reports meanwhile.
 
 use synod::Node;
-use synod::node::CopyState;
+use synod::node::{CopyState, NodeOperations};
 use synod::services::Service;
 use synod::services::verdict::Absence;
 use synod_store::{Level, StoreDefinition};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use synod::Node;
 use synod::env::Env;
-use synod::node::LogOptions;
+use synod::node::{LogOptions, NodeOperations};
 use synod::services::ServiceError;
 use synod::services::members::{Cluster, Entry, MemberState};
 use synod::sim::{Boot, SimCluster};

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use synod::actor::ActorSystem;
-use synod::address::{ProtocolId, node_id};
-use synod::cluster::{Courier, Inbox, Spoken};
+use synod::internal::actors::links::{Courier, Inbox, Spoken};
+use synod::internal::wire::address::{ProtocolId, node_id};
+use synod::internal::wire::{Head, traced};
 use synod::protocols::{Incarnation, NodeId, SessionId};
 use synod::transport::{BulkReceiver, LinkError};
-use synod::wire::{Form, Head, traced};
+use synod::wire::Form;
 
 use crate::actors::hostile::Raw;
 use crate::actors::world::{World, linked, name, run};

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use synod::internal::wire::{Call, Head};
 use synod::prelude::*;
 use synod::sim::Deaf;
 use synod::transport::memory::{MemoryTransport, Process};
@@ -12,7 +13,6 @@ use synod::transport::{
     BulkReceiver, CloseReason, Config, Frames, Lane, Link, Peer, PeerName, Receiver, Refusal, Role,
     Transport, Undelivered,
 };
-use synod::wire::{Call, Head};
 
 use crate::actors::test_actors::*;
 use crate::actors::world::{World, address, name, run};

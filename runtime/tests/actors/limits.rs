@@ -6,8 +6,9 @@ use std::time::Duration;
 use bytes::BytesMut;
 use futures_util::FutureExt;
 use synod::actor::Limits;
+use synod::internal::wire::{Call, Described, Head, Manifest};
 use synod::prelude::*;
-use synod::wire::{Call, Described, Form, Head, Manifest, encode};
+use synod::wire::{Form, encode};
 use tokio::time::sleep;
 
 use crate::actors::hostile::{Raw, counted};

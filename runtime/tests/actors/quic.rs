@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use futures_util::future::{Either, LocalBoxFuture, join_all, select};
 use synod::env::{Network, NetworkError, Open, Spawner};
+use synod::internal::storage::Worker;
 use synod::prelude::*;
-use synod::storage::Worker;
 use synod::transport::quic::QuicTransport;
 use synod::transport::{Address, Authority, Config, Identity, Role, Transport, Validity};
 use tokio::time::timeout;

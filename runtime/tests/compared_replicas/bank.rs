@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use synod::Node;
-use synod::node::RaftConfig;
+use synod::node::{NodeOperations, RaftConfig};
 use synod::services::backup::{ArchiveReader, BackupError, ClusterBackupOptions};
 use synod::services::members::Cluster;
 use synod::services::replicated::{Remote, ReplicaError};

@@ -4,8 +4,10 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
+use synod::internal::replace_member;
+use synod::internal::wire::json::untyped::json_of;
+use synod::node::NodeOperations;
 use synod::services::Outcome;
-use synod::services::entities::json_of;
 use synod::services::replicated::idempotency_tag;
 use synod::services::verdict::{Absence, Verdict};
 use tokio::time::sleep;
@@ -54,7 +56,7 @@ fn copies_that_differ_are_shown_and_none_is_given_up_without_the_operator() {
         assert_eq!(needed(&verdict, Absence::Permanent), VOTERS);
         verdict.allow_differing();
         assert_eq!(needed(&verdict, Absence::Temporary), NO_ALARMS);
-        assert!(node.replace_member("a", "b").await.unwrap().concat().contains("only right copy"));
+        assert!(replace_member(&node, "a", "b").await.unwrap().concat().contains("only right copy"));
         assert_eq!(bank.back_up(&[]).await.unwrap(), ["bank"]);
 
         bank.adopt("a").await.unwrap();

@@ -3,8 +3,9 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use synod::internal::wire::schema_changes::accepted_changes::WaivedChanges;
 use synod::prelude::*;
-use synod::services::entities::{Entity, StateVersion, WaivedChanges};
+use synod::services::entities::{Entity, StateVersion};
 
 use crate::entities::beyond_memory::has_problem;
 use crate::entities::change_classes::{classes, file_of};

@@ -12,7 +12,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream;
 use parking_lot::Mutex;
 use synod::Node;
-use synod::node::{Groups, RestoreOptions, Service};
+use synod::node::{Groups, NodeOperations, RestoreOptions, Service};
 use synod::protocols::prng::Prng;
 use synod::protocols::sim::NetworkConfig;
 use synod::services::backup::{

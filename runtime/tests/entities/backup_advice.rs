@@ -5,7 +5,7 @@ use std::time::Duration;
 use synod::Node;
 use synod::node::RestoreOptions;
 use synod::services::backup::ClusterBackupOptions;
-use synod::services::entities::WithoutReplica;
+use synod::services::entities::{ClusterEntities, WithoutReplica};
 use synod::services::members::Cluster;
 use tokio::time::sleep;
 

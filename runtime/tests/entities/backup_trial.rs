@@ -4,9 +4,10 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use synod::internal::entities::BackupTrial;
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
-use synod::services::entities::{BackupTrial, Collection, HostedEntity};
+use synod::services::entities::{Collection, HostedEntity};
 
 use crate::entities::backup::back_up;
 use crate::entities::workflows::job::seconds;

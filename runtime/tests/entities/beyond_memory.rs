@@ -6,12 +6,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use synod::node::RestoreOptions;
+use synod::node::{LogOptions, RestoreOptions};
 use synod::prelude::*;
 use synod::protocols::prng::Prng;
 use synod::services::backup::ClusterBackupOptions;
 use synod::services::entities::{Entity, Kinds, Live, Receive};
-use synod::storage::LogOptions;
 use tokio::time::sleep;
 
 use crate::entities::backup::back_up;

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use synod::actor::{CallRules, CallerShare};
+use synod::internal::actors::actor::{CallRules, CallerShare};
+use synod::internal::entities::GatewayAccess;
 use synod::prelude::*;
-use synod::services::entities::{
-    Entities, GatewayAccess, IdempotencyError, TransactionError, WorkflowOptions,
-};
+use synod::services::entities::{Entities, IdempotencyError, TransactionError, WorkflowOptions};
 use synod::sim::SimCluster;
 use tokio::time::sleep;
 

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use synod::node::RestoreOptions;
+use synod::node::{LogOptions, RestoreOptions};
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
 use synod::services::entities::{Collection, HostedEntity, Kinds, TestEntity};
-use synod::storage::LogOptions;
 
 use crate::entities::backup::back_up;
 use crate::entities::beyond_memory::has_problem;

@@ -3,10 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use futures_util::FutureExt;
-use synod::node::RestoreOptions;
+use synod::node::{LogOptions, NodeOperations, RestoreOptions};
 use synod::services::backup::ClusterBackupOptions;
-use synod::services::entities::WithoutReplica;
-use synod::storage::LogOptions;
+use synod::services::entities::{ClusterEntities, WithoutReplica};
 
 use crate::entities::backup::{back_up, contents};
 use crate::entities::beyond_memory::{Model, has_problem, kinds};

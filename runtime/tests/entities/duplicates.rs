@@ -1,7 +1,7 @@
 //! Bundles that no lane would send in this order, written by a client of its own.
 
 use bytes::{BufMut, BytesMut};
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 use synod::prelude::*;
 use synod::protocols::shard::shard_of;
 use synod::wire::{Form, encode};

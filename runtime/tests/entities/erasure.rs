@@ -4,11 +4,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use synod::internal::storage::Disk;
 use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
 use synod::services::entities::{ErasureError, ResetReason, WorkflowError};
-use synod::storage::Disk;
 
 use crate::entities::backup::back_up;
 use crate::entities::feed_sink::{Delivery, KIND, ReadSide};

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use synod::protocols::prng::Prng;
-use synod::services::entities::{FeedBatch, FeedChange, FeedItem, FeedOffset, Projection, ResetReason};
+use synod::services::entities::{
+    FeedBatch, FeedChange, FeedItem, FeedOffset, NodeEntities, Projection, ResetReason,
+};
 use tokio::time::sleep;
 
 use crate::entities::ledger::{Ledger, Note, Written};

@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use synod::actor::CallRules;
+use synod::internal::actors::actor::CallRules;
+use synod::internal::entities::{ExportFilter, ImportCheck, ImportMode, PatchMode};
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
 use synod::services::entities::{
-    ExportFilter, FeedBatch, FeedChange, HistoryError, ImportCheck, ImportMode, PatchMode, Principal,
-    Projection, RebuildMode, RebuildReport, RecordedEvent, StateVersion,
+    FeedBatch, FeedChange, HistoryError, Principal, Projection, RebuildMode, RebuildReport, RecordedEvent,
+    StateVersion,
 };
 use tokio::time::sleep;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use synod::error::{AskError, Cause};
-use synod::services::entities::{IdempotencyError, WorkflowOptions};
+use synod::services::entities::{EntityCall, IdempotencyError, WorkflowOptions};
 
 use crate::entities::workflows::job::{Mishap, kinds, seconds, with_jobs};
 

@@ -15,14 +15,15 @@ use std::time::Duration;
 use bytes::BytesMut;
 use parking_lot::Mutex;
 use serde_json::json;
+use synod::internal::entities::{
+    ExportFilter, ExportReport, GatewayAccess, ImportCheck, ImportColumns, ImportMode, ImportReport,
+    PatchMode,
+};
 use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::protocols::prng::Prng;
 use synod::services::backup::ClusterBackupOptions;
-use synod::services::entities::{
-    Collection, ExportFilter, ExportReport, FeedBatch, FeedChange, GatewayAccess, ImportCheck, ImportColumns,
-    ImportMode, ImportReport, PatchMode, Projection, TransactionError,
-};
+use synod::services::entities::{Collection, FeedBatch, FeedChange, Projection, TransactionError};
 use synod::wire::{Form, encode};
 use tokio::time::{sleep, timeout};
 

@@ -3,12 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
+use synod::internal::storage::{Disk, LogMarks, SegmentHeader, SegmentReader};
+use synod::internal::{BackupSegment, LogBackup, LogBackupOptions, LogCut, log_backup};
 use synod::protocols::LogIndex;
-use synod::services::backup::{
-    BackupSegment, LogBackup, LogBackupOptions, LogCut, LogMarks, SegmentHeader, SegmentReader,
-};
 use synod::services::kv::{Call, Put};
-use synod::storage::Disk;
 use tokio::time::sleep;
 
 use crate::entities::ledger::{Add, Note};
@@ -31,7 +29,7 @@ fn with_cluster(test: impl AsyncFnOnce(World)) {
 fn handle(world: &World, adjust: fn(&mut LogBackupOptions)) -> LogBackup {
     let mut options = LogBackupOptions::default();
     adjust(&mut options);
-    world.node("writer").log_backup("test", options)
+    log_backup(&world.node("writer"), "test", options)
 }
 
 async fn write(world: &World, shard: u32, notes: u32) {
@@ -112,7 +110,7 @@ fn a_replica_that_began_from_a_snapshot_leaves_the_entries_to_the_others() {
         }
         world.start("d").await;
         assert!(world.rest().await > 0);
-        let joiner = world.node("d").log_backup("test", LogBackupOptions::default());
+        let joiner = log_backup(&world.node("d"), "test", LogBackupOptions::default());
         assert!(save(&joiner, &mut saved).await >= SHARDS * NOTES);
     });
 }
@@ -175,7 +173,7 @@ fn a_purge_waits_for_the_next_segment_but_not_for_ever() {
 fn only_lasting_writes_make_a_segment_and_count_as_unsaved() {
     with_cluster(async |world| {
         let node = world.node("a");
-        let log = node.log_backup("test", LogBackupOptions::default());
+        let log = log_backup(&node, "test", LogBackupOptions::default());
         let mut saved = begin(&log).await;
         let lock = node.lock("held").await.unwrap();
         sleep(30 * SECOND).await;
@@ -254,7 +252,7 @@ fn one_shard_needs_no_pause_and_two_distant_ones_hold_their_outboxes() {
     const BANK: Pool = Pool { name: "bank", founders: &["a"], kinds: &["account"], shards: 1 };
     for (shards, is_moment) in [(1, true), (2, false)] {
         pool_site::run(1, &[Pool { shards, ..BANK }], |site| async move {
-            let log = site.start("f", &[]).await.log_backup("test", LogBackupOptions::default());
+            let log = log_backup(&site.start("f", &[]).await, "test", LogBackupOptions::default());
             sleep(3 * SECOND).await;
             // Too far for a pause.
             site.simulation.distance(&named("f"), &named("a"), Duration::from_millis(140));
@@ -272,7 +270,7 @@ fn one_shard_needs_no_pause_and_two_distant_ones_hold_their_outboxes() {
 fn a_host_that_cannot_prove_its_tenure_gives_no_mark() {
     const BANK: Pool = Pool { name: "bank", founders: &NAMES, kinds: &["account"], shards: 1 };
     pool_site::run(1, &[BANK], |site| async move {
-        let log = site.node(CORE).log_backup("test", LogBackupOptions::default());
+        let log = log_backup(&site.node(CORE), "test", LogBackupOptions::default());
         give(&site.node(CORE), "account/ann", "account/bob").await.unwrap();
         sleep(SECOND).await;
         begin(&log).await;

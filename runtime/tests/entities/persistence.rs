@@ -1,8 +1,8 @@
 //! An entity keeps everything that it persisted, whichever nodes fail, and nothing else.
 
 use bytes::BytesMut;
+use synod::node::LogOptions;
 use synod::prelude::*;
-use synod::storage::LogOptions;
 
 use crate::entities::ledger::{Add, Bloat, Burn, Count, Ledgers, List, Note, Stumble};
 use crate::entities::world::{ALL, NAMES, TIMEOUT, run, run_on};

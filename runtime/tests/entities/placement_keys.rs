@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use synod::protocols::shard::shard_of;
+use synod::services::entities::NodeEntities;
 
 use crate::entities::pool_site::{CORE, Pool, Wallets, give, run, show};
 use crate::entities::world::TIMEOUT;

@@ -5,16 +5,15 @@ use std::ops::Deref;
 use std::time::Duration;
 
 use synod::Node;
+use synod::internal::wire::schema_changes::accepted_changes::WaivedChanges;
 use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::services::ServiceError;
-use synod::services::entities::WaivedChanges;
 use synod::services::members::Cluster;
 use synod::sim::simulate;
 use tokio::time::sleep;
 
-use crate::entities::world::TIMEOUT;
-use crate::entities::world::budgeted;
+use crate::entities::world::{TIMEOUT, budgeted};
 use crate::sim_nodes::{BoxedTest, SimNodes, boxed, named};
 
 /// The only voter of the first map.

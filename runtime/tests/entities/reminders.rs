@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures_util::future::join_all;
+use synod::node::LogOptions;
 use synod::prelude::*;
 use synod::services::entities::{Entity, Kinds, Live, Receive};
-use synod::storage::LogOptions;
 use tokio::time::sleep;
 
 use crate::entities::beyond_memory::MEMORY;

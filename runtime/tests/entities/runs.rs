@@ -3,9 +3,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use synod::node::RestoreOptions;
+use synod::node::{LogOptions, RestoreOptions};
 use synod::services::backup::ClusterBackupOptions;
-use synod::storage::LogOptions;
 use tokio::time::sleep;
 
 use crate::entities::backup::back_up;

@@ -6,9 +6,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use synod::internal::wire::JsonForm;
 use synod::prelude::*;
 use synod::sim::{Boot, SimCluster};
-use synod::wire::JsonForm;
 
 const HOSTS: [&str; 3] = ["a", "b", "c"];
 /// Longer than a node keeps schemas, and than it takes to connect again.

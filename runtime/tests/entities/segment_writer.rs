@@ -5,11 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod::Node;
+use synod::internal::storage::SimDisk;
+use synod::internal::{BackupFold, ContinuousBackup, NoPoint, ProgramMachines, RestorePoint, SEGMENT_FOLDER};
 use synod::node::{RestoreOptions, Service};
 use synod::protocols::sim::NetworkConfig;
-use synod::services::ProgramMachines;
-use synod::services::backup::{BackupFold, ContinuousBackup, NoPoint, RestorePoint, SEGMENT_FOLDER};
-use synod::storage::SimDisk;
 use tokio::time::sleep;
 
 use crate::entities::backup::contents;

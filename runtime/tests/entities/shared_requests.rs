@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut, BytesMut};
 use futures_util::future::{join, try_join_all};
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 use synod::prelude::*;
 use synod::protocols::shard::shard_of;
 use synod::services::entities::Receive;

@@ -11,12 +11,13 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
 use synod::Node;
+use synod::internal::{
+    BackupPlace, ContinuousBackup, FullBackup, HistoryQuery, NamePage, NoHistory, PlaceHistory, PlaceIndex,
+    PlaceReader, SEGMENT_FOLDER,
+};
 use synod::node::Service;
 use synod::protocols::prng::Prng;
-use synod::services::backup::{
-    BackupPlace, ClusterBackupOptions, ContinuousBackup, FullBackup, HistoryQuery, NamePage, NoHistory,
-    PlaceHistory, PlaceIndex, PlaceReader, SEGMENT_FOLDER,
-};
+use synod::services::backup::ClusterBackupOptions;
 use tokio::time::sleep;
 
 use crate::entities::backup::{back_up, contents};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use synod::storage::{Disk, DiskFile};
+use synod::internal::storage::{Disk, DiskFile};
 
 /// The changing operations of a small merge: cut, three writes, sync, three for the index, rename, and sync of the directory.
 pub(crate) const MERGE_STEPS: u64 = 10;

@@ -8,8 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use synod::actor::CallRules;
 use synod::error::Cause;
+use synod::internal::actors::actor::CallRules;
 use synod::prelude::*;
 use synod::services::entities::{
     Entity, FeedBatch, FeedChange, Kinds, Projection, Receive, StateVersion, TestEntity, WorkflowStatus,

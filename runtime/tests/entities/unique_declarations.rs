@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use synod::error::Cause;
+use synod::internal::entities::{ImportMode, PatchMode};
 use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
-use synod::services::entities::{
-    ImportMode, PatchMode, TransactionError, Unique, UniqueError, WorkflowStatus,
-};
+use synod::services::entities::{TransactionError, Unique, UniqueError, WorkflowStatus};
 use tokio::time::sleep;
 
 use crate::entities::backup::back_up;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use synod::Node;
 use synod::node::NodeBuilder;
-use synod::services::entities::{EntityOptions, Kinds};
+use synod::services::entities::{EntityCall, EntityOptions, Kinds, NodeEntities};
 use synod::services::members::{Cluster, UpgradeError};
 use synod::services::queues::SenderOptions;
 use synod::sim::{Boot, SimCluster};

@@ -10,14 +10,15 @@ use std::time::Duration;
 
 use synod::Node;
 use synod::actor::Interface;
-use synod::node::{RaftConfig, RestoreOptions};
+use synod::internal::entities::back_up_without_pause;
+use synod::internal::storage::Disk;
+use synod::internal::wire::schema_changes::accepted_changes::WaivedChanges;
+use synod::node::{LogOptions, RaftConfig, RestoreOptions};
 use synod::prelude::*;
 use synod::protocols::shard::shard_of;
-use synod::services::entities::WaivedChanges;
 use synod::services::entities::{Entities, EntityOptions, Kinds};
 use synod::services::members::Cluster;
 use synod::sim::simulate;
-use synod::storage::{Disk, LogOptions};
 use tokio::time::sleep;
 
 use crate::entities::ledger::{Ledger, Ledgers};
@@ -330,7 +331,7 @@ impl World {
         let builder = builder.raft_drivers(NonZeroUsize::MIN.saturating_add(drivers));
         let node = builder.start().await.expect("the node starts");
         if !self.can_pause {
-            node.back_up_without_pause();
+            back_up_without_pause(&node);
         }
         node
     }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use synod::address::node_id;
+use synod::internal::wire::address::node_id;
 use synod::node::{Founders, GROUP_KEYS, GroupError, Groups};
 use synod::protocols::raft::Duty;
 use synod::protocols::{LogIndex, StoreId};

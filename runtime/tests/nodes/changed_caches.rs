@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use serde::de::DeserializeOwned;
-use synod::actor::CallRules;
+use synod::internal::actors::actor::CallRules;
 use synod::prelude::*;
 use synod::services::members::Cluster;
 use synod::sim::{Boot, SimCluster};

@@ -7,13 +7,12 @@ use std::time::Duration;
 
 use synod::Node;
 use synod::env::Env;
-use synod::node::NodeBuilder;
+use synod::node::{LogOptions, NodeBuilder, NodeOperations};
 use synod::protocols::prng::Prng;
 use synod::protocols::sim::NetworkConfig;
 use synod::services::kv::{Call, Put};
 use synod::services::members::{Cluster, MemberState, View};
 use synod::sim::{Medium, Simulation, simulate, simulate_on};
-use synod::storage::LogOptions;
 use synod::transport::PeerName;
 use tokio::time::{Instant, sleep, timeout};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use synod::Node;
-use synod::address::node_id;
+use synod::internal::wire::address::node_id;
 use synod::services::kv::{Call, Put};
 use synod::services::members::Cluster;
 use synod::services::replicated::Change;

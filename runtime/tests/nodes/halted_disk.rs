@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use synod::address::node_id;
 use synod::env::{Env, Spawner, Start};
+use synod::internal::storage::Worker;
+use synod::internal::wire::address::node_id;
 use synod::services::kv::{Call, Consistency, Expect, Kv, Put};
 use synod::sim::{Simulation, simulate};
-use synod::storage::Worker;
 use tokio::time::{Instant, sleep};
 
 use crate::setup::start;

@@ -3,10 +3,10 @@
 use std::io::{self, Read};
 use std::time::Duration;
 
-use synod::address::node_id;
+use synod::internal::wire::address::node_id;
+use synod::node::LogOptions;
 use synod::prelude::*;
 use synod::services::replicated::{Change, Unfit};
-use synod::storage::LogOptions;
 
 const NODES: [&str; 5] = ["a", "b", "c", "d", "e"];
 const PORT: u16 = 7400;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use synod::Node;
-use synod::node::RestoreOptions;
+use synod::node::{NodeOperations, RestoreOptions};
 use synod::services::backup::{ArchiveContents, ArchiveReader, BackupError, ClusterBackupOptions};
 use synod::services::registers::{Condition, Registers, Standing};
 use synod::sim::{Simulation, simulate};
@@ -15,7 +15,6 @@ use synod::transport::PeerName;
 use tokio::time::{Instant, sleep};
 
 use super::cluster::{found, join};
-
 use crate::sim_nodes::named;
 
 const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];

@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, join3, pending};
 use futures_util::{Stream, StreamExt};
-use synod::actor::CallRules;
 use synod::env::Env;
-use synod::overload::RequestMark;
+use synod::internal::actors::actor::CallRules;
+use synod::internal::actors::overload::RequestMark;
+use synod::internal::cluster::kv::system_prefix;
 use synod::prelude::*;
 use synod::protocols::sim::NetworkConfig;
 use synod::services::ServiceError;
-use synod::services::kv::{Consistency, KvCause, Range, system_prefix};
+use synod::services::kv::{Consistency, KvCause, Range};
 use synod::services::members::MemberState;
 use synod::services::rows::{Rows, RowsError};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{found, join, sees};
-
 use crate::sim_nodes::{BoxedTest, boxed};
 
 /// Three voters, a node without a vote, and a node without a directory.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use synod::Node;
-use synod::services::entities::{EntityOptions, Kinds};
+use synod::services::entities::{EntityOptions, Kinds, NodeEntities};
 use synod::services::members::{Cluster, MemberState};
 use synod::sim::{Simulation, simulate};
 use tokio::time::sleep;

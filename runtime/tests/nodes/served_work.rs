@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use futures_util::future::join4;
 use synod::Node;
-use synod::node::{LogOptions, RaftConfig, Service};
-use synod::services::entities::EntityOptions;
+use synod::internal::replace_member;
+use synod::internal::telemetry::FailureShare;
+use synod::node::{LogOptions, NodeOperations, RaftConfig, Service};
+use synod::services::entities::{EntityOptions, NodeEntities};
 use synod::services::kv::{Call, Put};
 use synod::services::members::Cluster;
 use synod::services::verdict::Absence::Temporary;
 use synod::sim::{Boot, SimCluster, simulate};
-use synod::telemetry::FailureShare;
 use tokio::time::sleep;
 
 use crate::counter::Counter;
@@ -246,7 +247,7 @@ fn a_dead_node_is_not_replaced_while_it_has_a_copy_that_only_the_program_moves()
         sleep(5 * SECOND).await;
         cluster.kill("c");
         sleep(20 * SECOND).await;
-        let left = cluster.node("a").await.replace_member("c", "b").await.unwrap().concat();
+        let left = replace_member(&cluster.node("a").await, "c", "b").await.unwrap().concat();
         assert!(left.contains("the service counter") && left.contains("`synod nodes remove c`"), "{left}");
         let (node, lack) = (cluster.node("a").await, "the service counter has 2 of 3 votes");
         node.cluster().unwrap().remove("c").await.unwrap();

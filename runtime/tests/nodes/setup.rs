@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use synod::Node;
 use synod::env::Env;
-use synod::node::NodeBuilder;
+use synod::node::{LogOptions, NodeBuilder, NodeOperations};
 use synod::protocols::prng::Prng;
 use synod::protocols::sim::NetworkConfig;
 use synod::sim::Simulation;
-use synod::storage::LogOptions;
 use synod::transport::PeerName;
 use tokio::time::sleep;
 

@@ -320,7 +320,7 @@ fn a_topic_ends_with_its_last_handle_and_subscriber_and_can_be_opened_again() {
 #[test]
 #[ignore = "slow"]
 fn a_node_with_more_topics_than_its_peers_remember_is_reached_by_the_first_of_them() {
-    const REMEMBERED: usize = synod::services::topics::interest::TOPICS_MAX;
+    const REMEMBERED: usize = synod::internal::cluster::topics::interest::TOPICS_MAX;
     simulate(6, &["a", "b"], |simulation| async move {
         let nodes = start_all(&simulation).await;
         let topic = |node: &Node, number: usize| {

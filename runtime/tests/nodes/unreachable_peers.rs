@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use synod::Node;
 use synod::env::{Clock, Env};
-use synod::node::StartError;
+use synod::node::{NodeOperations, StartError};
 use synod::protocols::Timestamp;
 use synod::services::members::{Cluster, MemberState};
 use synod::sim::simulate;

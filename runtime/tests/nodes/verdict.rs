@@ -7,13 +7,15 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, pending, ready};
 use serde_json::{Value, json};
 use synod::Node;
-use synod::node::{CopySet, LogOptions, Problem, ProblemKind, Service};
-use synod::services::entities::{EntityOptions, Kinds};
+use synod::internal::cluster::cluster_facts::ClusterFacts;
+use synod::internal::judge;
+use synod::node::{CopySet, LogOptions, NodeOperations, Problem, ProblemKind, Service};
+use synod::services::entities::{EntityOptions, Kinds, NodeEntities};
 use synod::services::groups::Groups;
 use synod::services::kv::{Call, KvLimits, Put};
 use synod::services::members::Cluster;
 use synod::services::verdict::Absence::{Permanent, Temporary};
-use synod::services::verdict::{ClusterFacts, Verdict};
+use synod::services::verdict::Verdict;
 use synod::sim::{Boot, SimCluster, seeds};
 use synod::transport::PeerName;
 use tokio::time::{sleep, timeout};
@@ -40,7 +42,7 @@ fn judged(node: &Value, set: &Value) -> Verdict {
     };
     let none = &Value::Null;
     let nodes = [report("a", none, none), report("b", none, none), report("c", node, set)];
-    serde_json::from_value::<ClusterFacts>(json!({ "nodes": nodes })).unwrap().judge()
+    judge(&serde_json::from_value::<ClusterFacts>(json!({ "nodes": nodes })).unwrap())
 }
 
 /// The kinds, with `!` where an operator is needed, then the nodes that may stop now, and for good.
@@ -103,7 +105,7 @@ fn table_of_several_slow_disks() {
         };
         let nodes: Vec<Value> = VOTERS.into_iter().zip(syncs_ms).map(report).collect();
         let facts: ClusterFacts = serde_json::from_value(json!({ "nodes": nodes })).unwrap();
-        assert_eq!(outline(&facts.judge()), expected, "{syncs_ms:?}");
+        assert_eq!(outline(&judge(&facts)), expected, "{syncs_ms:?}");
     }
 }
 
@@ -134,7 +136,7 @@ fn table_of_the_facts_of_a_copy() {
 fn a_shard_without_its_only_copy_needs_a_backup() {
     let set = json!({ "name": "shard 0", "pool": "default", "quorums": [[["a"], 1]], "own": "lost" });
     let facts = json!({ "nodes": [{ "name": "a", "facts": { "sets": [set] } }] });
-    let text = text(&serde_json::from_value::<ClusterFacts>(facts).unwrap().judge());
+    let text = text(&judge(&serde_json::from_value::<ClusterFacts>(facts).unwrap()));
     assert!(text.contains("restore a backup") && !text.contains("recover --shards"), "{text}");
 }
 
@@ -143,7 +145,7 @@ fn a_program_that_would_misread_comes_first_and_needs_no_backup() {
     let set = json!({ "name": "shard 0", "pool": "default", "quorums": [[["a"], 1]], "own": "lost" });
     let problem = json!({ "service": "shards", "text": "this program would misread stored data" });
     let facts = json!({ "nodes": [{ "name": "a", "facts": { "sets": [set], "problems": [problem] } }] });
-    let verdict = serde_json::from_value::<ClusterFacts>(facts).unwrap().judge();
+    let verdict = judge(&serde_json::from_value::<ClusterFacts>(facts).unwrap());
     let text = text(&verdict);
     assert!(verdict.findings[0].what.contains("would misread"), "{text}");
     assert!(text.contains("run a program on a that reads") && !text.contains("restore a backup"), "{text}");
@@ -167,7 +169,7 @@ fn table_of_silent_members_that_others_reach() {
             { "name": "c", "contact": contact, "is_listed_down": is_down },
             { "name": "x", "facts": { "linked": linked } },
         ]);
-        let verdict = serde_json::from_value::<ClusterFacts>(json!({ "nodes": nodes })).unwrap().judge();
+        let verdict = judge(&serde_json::from_value::<ClusterFacts>(json!({ "nodes": nodes })).unwrap());
         assert_eq!(
             (&*outline(&verdict), text(&verdict).contains("Recover.")),
             (expected, is_lossy),
@@ -393,7 +395,7 @@ fn table_of_moves_to_a_node_that_is_to_stop() {
             _ => json!({ "name": name, "facts": facts }),
         });
         let all = json!({ "nodes": nodes, "planned": [{ "name": "the shard", "quorums": [[planned, 2]] }] });
-        let answer = serde_json::from_value::<ClusterFacts>(all).unwrap().judge().may_stop(absent, Temporary);
+        let answer = judge(&serde_json::from_value::<ClusterFacts>(all).unwrap()).may_stop(absent, Temporary);
         assert_eq!(answer.is_ok(), may_stop, "{planned:?} {silent:?} {absent:?}");
     }
 }

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use synod::address::node_id;
+use synod::internal::wire::address::node_id;
 use synod::node::Problem;
 use synod::protocols::NodeId;
+use synod::services::entities::NodeEntities;
 use synod::services::kv::{Consistency, Kv};
 use synod::services::members::MemberState;
 use synod::services::registers::Standing;

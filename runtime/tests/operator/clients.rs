@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use synod::actor::ActorRef;
 use synod::protocols::prng::Prng;
+use synod::services::entities::NodeEntities;
 use synod::services::kv::{Call, Consistency, Kv, Put, Range};
 use tokio::time::{sleep, timeout};
 

@@ -5,10 +5,10 @@ use std::io::Cursor;
 use std::path::Path;
 use std::time::Duration;
 
-use synod::node::{KV, MapFate};
-use synod::services::entities::WithoutReplica;
-use synod::services::offline;
-use synod::storage::{BackupReader, DamagedLog, LogOptions, OpenStore, Store};
+use synod::internal::cluster::stopped_replica::restore::restore;
+use synod::internal::storage::{BackupReader, DamagedLog, OpenStore, Store};
+use synod::node::{KV, LogOptions, MapFate};
+use synod::services::entities::{ClusterEntities, WithoutReplica};
 use synod::telemetry::Metrics;
 use tokio::time::{sleep, timeout};
 
@@ -156,7 +156,7 @@ impl Fleet {
         };
         let (store, _) = Store::opened(request).await.expect("an empty disk opens");
         let backup = BackupReader::open(Cursor::new(file), Path::new("backup")).expect("a backup");
-        offline::restore(&store, KV, FOUNDERS.map(id).into(), backup).await.expect("it is restored");
+        restore(&store, KV, FOUNDERS.map(id).into(), backup).await.expect("it is restored");
         store.close().await.expect("it closes");
     }
 }

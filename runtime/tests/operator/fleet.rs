@@ -8,14 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod::Node;
-use synod::node::{Group, Groups, NodeBuilder, RaftConfig};
+use synod::internal::storage::SimDisk;
+use synod::node::{Group, Groups, LogOptions, NodeBuilder, NodeOperations, RaftConfig};
 use synod::protocols::prng::Prng;
-use synod::services::entities::{EntityOptions, Kinds};
+use synod::services::entities::{EntityOptions, Kinds, NodeEntities};
 use synod::services::kv::{Kv, KvLimits};
 use synod::services::members::Cluster;
 use synod::services::registers::Registers;
 use synod::sim::Simulation;
-use synod::storage::{LogOptions, SimDisk};
 use synod::transport::PeerName;
 use tokio::time::{Instant, sleep};
 

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{join, join_all};
-use synod::node::ProblemKind;
+use synod::node::{NodeOperations, ProblemKind};
+use synod::services::entities::NodeEntities;
 use synod::services::verdict::{Finding, Verdict};
 use tokio::time::sleep;
 

@@ -5,7 +5,8 @@ use std::panic::catch_unwind;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use synod::node::ProblemKind;
+use synod::internal::replace_member;
+use synod::node::{NodeOperations, ProblemKind};
 use synod::protocols::sim::NetworkConfig;
 use synod::services::verdict::{Absence, Finding, Verdict};
 use synod::sim::{Simulation, seeds, simulate};
@@ -341,7 +342,7 @@ impl Oracle {
             let node = self.fleet.pick(self.fleet.running().into_values()).node;
             let is_done = async || {
                 sleep(SECOND).await;
-                node.replace_member(old, new).await.is_ok_and(|left| left.is_empty())
+                replace_member(&node, old, new).await.is_ok_and(|left| left.is_empty())
             };
             self.fleet.eventually(&format!("{new} replaces {old}"), is_done).await;
             self.faults.borrow_mut().dead.retain(|it| it != old);

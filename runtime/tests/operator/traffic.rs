@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
+use synod::services::entities::NodeEntities;
 use tokio::time::sleep;
 
 use crate::counter::Counter;

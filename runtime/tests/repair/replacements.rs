@@ -1,5 +1,7 @@
 //! Votes and replicas return to their numbers, in whatever order nodes go and come.
 
+use synod::internal::replace_member;
+use synod::services::entities::NodeEntities;
 use tokio::time::sleep;
 
 use crate::repair::site::{DELAY, FIVE, FOUNDERS, Name, Site, THIN};
@@ -20,7 +22,7 @@ async fn reports(site: &Site, shortages: usize) {
 
 async fn replace(site: &Site, old: Name, new: Name) {
     let node = site.member("a").await.node;
-    site.until("it is replaced", async || node.replace_member(old, new).await.ok().filter(Vec::is_empty))
+    site.until("it is replaced", async || replace_member(&node, old, new).await.ok().filter(Vec::is_empty))
         .await;
 }
 
@@ -79,17 +81,17 @@ fn one_call_replaces_a_running_node_a_dead_one_and_a_disk() {
         let member = site.member("a").await;
         site.start(THIN);
         for obstacle in ["is not up", "does not host"] {
-            assert!(member.node.replace_member("b", THIN).await.unwrap()[0].contains(obstacle));
+            assert!(replace_member(&member.node, "b", THIN).await.unwrap()[0].contains(obstacle));
             sleep(DELAY / 2).await;
         }
-        assert!(member.node.replace_member("b", "c").await.unwrap()[0].contains("votes already"));
+        assert!(replace_member(&member.node, "b", "c").await.unwrap()[0].contains("votes already"));
         // Self-repair would choose e, which is in the zone of b.
         replace(site, "b", "d").await;
         assert_eq!(site.voters().await.unwrap(), [["a", "c", "d"]; 2]);
         ["b", "c"].into_iter().for_each(|name| site.kill(name));
         member.cluster.suspend_repair().await.unwrap();
         replace(site, "c", "e").await;
-        assert_eq!(member.node.replace_member("c", "e").await, Ok(vec![]));
+        assert_eq!(replace_member(&member.node, "c", "e").await, Ok(vec![]));
         site.kill("d");
         site.simulation.replace_disk(&named("d"));
         site.start("d");

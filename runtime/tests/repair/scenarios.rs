@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use synod::node::NodeOperations;
 use synod::protocols::prng::Prng;
 use synod::protocols::sim::NetworkConfig;
+use synod::services::entities::NodeEntities;
 use synod::sim::for_each_seed;
 use tokio::time::sleep;
 

@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use synod::Node;
-use synod::address::node_id;
-use synod::node::{Founders, Groups, NodeBuilder, ProblemKind, Profile};
+use synod::internal::storage::SimDisk;
+use synod::internal::wire::address::node_id;
+use synod::node::{Founders, Groups, LogOptions, NodeBuilder, NodeOperations, ProblemKind, Profile};
 use synod::services::Role;
-use synod::services::entities::{EntityOptions, Kinds};
+use synod::services::entities::{ClusterEntities, EntityOptions, Kinds, NodeEntities};
 use synod::services::kv::{Call, Consistency, Kv, KvLimits, Put};
 use synod::services::members::{Cluster, Entry, MemberState};
 use synod::services::registers::Registers;
 use synod::sim::{Simulation, simulate};
-use synod::storage::{LogOptions, SimDisk};
 use tokio::time::{Instant, sleep};
 
 use crate::entities::ledger::{Add, Ledger, Ledgers, List, Note};

@@ -4,10 +4,10 @@ use std::cell::Cell;
 use std::error::Error;
 use std::time::Duration;
 
+use synod::internal::cluster::members::{LeaderDrainError, SlowCause};
 use synod::node::{LogOptions, ProblemKind};
 use synod::prelude::*;
 use synod::services::kv::{Call, Put};
-use synod::services::members::{LeaderDrainError, SlowCause};
 use synod::services::verdict::Absence;
 use synod::sim::{Boot, SimCluster, seeds, spend};
 use tokio::time::{Instant, sleep};

@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use futures_util::future::{LocalBoxFuture, join_all};
 use synod::Node;
-use synod::node::NodeBuilder;
+use synod::node::{LogOptions, NodeBuilder};
 use synod::prelude::*;
 use synod::services::kv::{Call, Put};
 use synod::services::members::{Cluster, MemberState};
 use synod::sim::{Simulation, simulate};
-use synod::storage::LogOptions;
 use tokio::time::{Instant, sleep};
 
 use crate::counter::Counter;

@@ -20,7 +20,7 @@ use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{SpanData, SpanExporter};
 use prost::Message;
-use synod::retry::Backoff;
+use synod::actor::Backoff;
 use synod::transport::crypto_provider;
 use ureq::Agent;
 use ureq::http::{HeaderMap, Uri};

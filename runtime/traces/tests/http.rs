@@ -4,8 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod::internal::telemetry::TraceSampler;
 use synod::prelude::*;
-use synod::telemetry::{TraceContext, TraceSampler};
+use synod::telemetry::TraceContext;
 use synod_gateway::{Config, Gateway, HttpResult, Right, Route, RouteRequest};
 use synod_traces::Exporter;
 use tracing_subscriber::prelude::*;

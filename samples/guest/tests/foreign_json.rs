@@ -2,11 +2,13 @@
 
 use bytes::BytesMut;
 use futures_util::StreamExt;
-use synod::actor::{CallEffect, CallRules};
-use synod::address::stable_hash;
+use synod::internal::actors::actor::{CallEffect, CallRules};
+use synod::internal::entities::{ExportFilter, ImportMode};
+use synod::internal::wire::address::stable_hash;
+use synod::internal::wire::json::untyped::json_of;
+use synod::internal::wire::{FieldError, JsonForm};
 use synod::services::backup::ClusterBackupOptions;
-use synod::services::entities::{ExportFilter, ImportMode, json_of};
-use synod::wire::{FieldError, Form, JsonForm, encode};
+use synod::wire::{Form, encode};
 use synod_app::prelude::*;
 use synod_testkit::{TIMEOUT, eventually, soon};
 use uuid::Uuid;

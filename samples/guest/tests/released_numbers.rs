@@ -2,8 +2,10 @@
 
 use bytes::BytesMut;
 use serde_json::Value;
-use synod::services::entities::{IdempotencyError, json_of};
-use synod::wire::{Form, JSON_NUMBER, encode};
+use synod::internal::wire::JSON_NUMBER;
+use synod::internal::wire::json::untyped::json_of;
+use synod::services::entities::IdempotencyError;
+use synod::wire::{Form, encode};
 use synod_app::prelude::*;
 use synod_testkit::TIMEOUT;
 

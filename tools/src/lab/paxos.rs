@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use serde_json::json;
 use synod::Node;
+use synod::node::{LogOptions, NodeOperations};
 use synod::protocols::sim::NetworkConfig;
 use synod::services::kv::{Call, Expect, Kv, Put};
 use synod::services::registers::Registers;
 use synod::sim::{Simulation, simulate};
-use synod::storage::LogOptions;
 use tokio::time::{Instant, sleep};
 
 use super::chart::{Chart, Scale, Series, SeriesStyle};

@@ -19,8 +19,8 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use actix_web::web::Bytes;
-use synod::services::backup::{INCOMPLETE_SUFFIX, SCHEDULE_FILE};
-use synod::storage::BackupFault;
+use synod::internal::storage::BackupFault;
+use synod::internal::{INCOMPLETE_SUFFIX, SCHEDULE_FILE};
 use tokio::sync::mpsc::Receiver;
 
 use super::settings::ScheduleSettings;

@@ -9,10 +9,9 @@ use actix_web::web::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, OptionFuture, ready};
 use synod::env::Clock;
-use synod::node::{Node, Problem, Service};
-use synod::services::backup::{
-    BackupError, BaseStart, ClusterBackup, ClusterBackupOptions, ContinuousBackup, PlaceMonitor,
-};
+use synod::internal::{BaseStart, ContinuousBackup, PlaceMonitor};
+use synod::node::{Node, NodeOperations, Problem, Service};
+use synod::services::backup::{BackupError, ClusterBackup, ClusterBackupOptions};
 use synod::telemetry::{Counter, Gauge};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{sleep, timeout};

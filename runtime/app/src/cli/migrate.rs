@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::json;
-use synod::node::{Migration, NodeConfig};
+use synod::node::{Migration, NodeConfig, StoppedNode};
 
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, print, print_json};

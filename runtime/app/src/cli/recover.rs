@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::{Value, json};
-use synod::node::{MapFate, MapRemains, NodeConfig, Remains, RestingFault};
-use synod::storage::OpenError;
+use synod::internal::replace_damaged_log;
+use synod::internal::storage::OpenError;
+use synod::node::{MapFate, MapRemains, NodeConfig, Remains, RestingFault, StoppedNode};
 use synod::transport::PeerName;
 
 use crate::cli::failure::Failure;
-
 use crate::cli::output::{Form, note, print, print_json};
 use crate::cli::table::{Align, Table};
 
@@ -116,7 +116,7 @@ impl RecoverCommand {
                 );
                 confirm("the node's name", node.node.as_str(), form)?;
             }
-            runtime.block_on(node.replace_damaged_log()).map_err(explained)?;
+            runtime.block_on(replace_damaged_log(&node)).map_err(explained)?;
         }
         let remains = runtime.block_on(node.remains(&lost)).map_err(explained)?;
         let Remains { maps, .. } = &remains;

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
 use serde_json::json;
-use synod::node::{KV, NodeConfig, RestoreOptions};
+use synod::internal::ProgramMachines;
+use synod::node::{KV, NodeConfig, RestoreOptions, StoppedNode, TlsFiles};
 use synod::protocols::vec_map::VecMap;
-use synod::services::ProgramMachines;
 
 use crate::cli::backup::{
     BackupLocation, Description, PointReader, RestoreTime, STANDARD_STREAM, StoredBackup, described,

@@ -4,7 +4,7 @@ use std::io::{self, BufWriter, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use synod::services::entities::{ExportFilter, ExportReport};
+use synod::internal::entities::{ExportFilter, ExportReport};
 
 use crate::app::App;
 use crate::backup_check::{limit_panic_messages, refuse_pipe, verify_for_program};

@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::json;
-use synod::services::entities::{ImportCheck, ImportColumns, ImportFieldType, ImportSpool, Kinds};
+use synod::internal::entities::{ImportCheck, ImportColumns, ImportSpool};
+use synod::internal::wire::json::input::field_type::ImportFieldType;
+use synod::services::entities::Kinds;
 
 use crate::app::App;
 use crate::backup_check::limit_panic_messages;

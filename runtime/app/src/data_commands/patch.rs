@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 use serde_json::{Value, json};
-use synod::services::entities::ExportFilter;
+use synod::internal::entities::ExportFilter;
 
 use crate::app::App;
 use crate::backup_check::{refuse_pipe, verify_for_program};

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 use encoding_rs::UTF_8;
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use serde::de::IgnoredAny;
-use synod::services::entities::ImportColumns;
+use synod::internal::entities::ImportColumns;
 
 use crate::cli::csv_row::{Field, first_field};
 use crate::data_commands::table_rows::{Escaping, TableDialect, unescaped};

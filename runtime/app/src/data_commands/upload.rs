@@ -9,7 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use synod::services::entities::ImportReport;
+use synod::internal::entities::ImportReport;
 use ureq::Agent;
 
 use crate::cli::backup::bar;

@@ -5,7 +5,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 
 /// Half of what nginx takes in a header. Earlier releases read only the plain form.
 const PLAIN_BYTES_MAX: usize = 4_096;

@@ -12,7 +12,8 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{FuturesUnordered, LocalBoxStream, SelectAll, Stream, StreamExt};
 use serde_json::json;
-use synod::services::entities::{LiveAnswer, LiveReadError, LiveUpdate, RawLiveRead, RowCursor};
+use synod::internal::entities::{LiveAnswer, LiveUpdate, RawLiveRead};
+use synod::services::entities::{LiveReadError, RowCursor};
 use tokio::time::{Sleep, sleep};
 
 use crate::live::event_id::{cursor_in, id_of};

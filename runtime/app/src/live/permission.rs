@@ -3,7 +3,8 @@
 use std::future::ready;
 
 use futures_util::stream::{BoxStream, StreamExt};
-use synod::services::entities::{LiveReadError, LiveUpdate, RawLiveRead};
+use synod::internal::entities::{LiveUpdate, RawLiveRead};
+use synod::services::entities::LiveReadError;
 
 use crate::live::event_stream::EventStream;
 use crate::live::read_failure::ReadFailure;

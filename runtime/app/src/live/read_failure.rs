@@ -3,7 +3,8 @@
 use actix_web::web::Bytes;
 use serde_json::{Value, json};
 use synod::error::Cause;
-use synod::services::entities::{LiveAnswer, LiveReadError};
+use synod::internal::entities::LiveAnswer;
+use synod::services::entities::LiveReadError;
 
 /// Why a read has ended.
 pub struct ReadFailure {

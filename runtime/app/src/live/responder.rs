@@ -8,7 +8,8 @@ use actix_web::web::Data;
 use actix_web::{HttpMessage, HttpRequest, HttpResponse, HttpResponseBuilder, Responder};
 use futures_util::{FutureExt, StreamExt};
 use synod::Node;
-use synod::services::entities::{LiveRead, Principal, RawLiveRead};
+use synod::internal::entities::RawLiveRead;
+use synod::services::entities::{LiveRead, Principal};
 
 use crate::client_address::client_address;
 use crate::http::HttpError;

@@ -1,16 +1,17 @@
 //! Runs an application on threads of its own, in a program that keeps its `main`, signals and logging.
 
-use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use std::thread;
 use std::time::Duration;
+use std::{fmt, thread};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use synod::node::{DataCheck, Node, Service};
+use synod::internal::cluster::node::DataCheck;
+use synod::node::{Node, Service};
+use synod::services::entities::NodeEntities;
 use tokio::sync::{SetOnce, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 

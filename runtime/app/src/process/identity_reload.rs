@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, ready};
-use synod::node::{Node, Problem, ProblemKind, Service, TlsConfig};
+use synod::node::{Node, NodeOperations, Problem, ProblemKind, Service, TlsConfig, TlsFiles};
 use synod::telemetry::Certificates;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};

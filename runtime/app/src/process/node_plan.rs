@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use actix_rt::{System, SystemRunner};
 use serde::Deserialize;
+use synod::internal::cluster::members::StaysRemoved;
 use synod::node::{Node, NodeBuilder, NodeConfig, TrialCopy};
-use synod::services::members::StaysRemoved;
 
 use crate::app::App;
 use crate::cli::failure::Failure;

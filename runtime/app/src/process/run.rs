@@ -1,9 +1,10 @@
 //! One node in the foreground, from its file to its end.
 
 use std::path::PathBuf;
-use synod::services::entities::WaivedChanges;
 
 use futures_util::FutureExt;
+use synod::internal::wire::schema_changes::accepted_changes::WaivedChanges;
+use synod::services::entities::NodeEntities;
 
 use crate::app::App;
 use crate::built_in::BUILT_IN;

@@ -1,7 +1,8 @@
 //! The export of a process's traces. Without the cargo feature `otlp` there is none.
 
+use synod::internal::telemetry::TraceSampler;
 use synod::node::Node;
-use synod::telemetry::{Metrics, TraceSampler};
+use synod::telemetry::Metrics;
 use tracing_subscriber::{Layer, Registry};
 
 use crate::app::App;

@@ -1,6 +1,7 @@
 //! The log, traces and limit of files for a server that runs no node, such as a sidecar.
 
-use synod::telemetry::{Metrics, TraceSampler};
+use synod::internal::telemetry::TraceSampler;
+use synod::telemetry::Metrics;
 
 use crate::cli::failure::Failure;
 use crate::process::file_limit::raise_limit;

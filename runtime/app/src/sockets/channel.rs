@@ -12,7 +12,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::Value;
-use synod::actor::{CallRules, CallerShare};
+use synod::internal::actors::actor::{CallRules, CallerShare};
 use synod::node::Node;
 use synod::services::topics::Topic;
 

@@ -7,7 +7,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use futures_util::future::join;
-use synod::actor::{CallRules, CallerShare};
+use synod::internal::actors::actor::{CallRules, CallerShare};
 use tokio::time::{sleep, timeout};
 
 use crate::sockets::close::{CloseCause, GOING_AWAY, NORMAL, SERVICE_RESTART, UNAUTHORIZED};

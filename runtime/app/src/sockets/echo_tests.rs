@@ -6,7 +6,7 @@ use std::process::Command;
 use actix_web::web::{self, Data};
 use actix_web::{App, HttpServer};
 use futures_util::future::LocalBoxFuture;
-use synod::node::Node;
+use synod::node::{Node, NodeOperations};
 use synod::transport::{Authority, Identity, PeerName, Role, Validity};
 use tokio::sync::SetOnce;
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use actix_web::web::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use synod::actor::{CallerShare, ShareCharge, ShareCounter};
+use synod::internal::actors::actor::{CallerShare, ShareCharge, ShareCounter};
 use synod::wire::{Form, decode, encode};
 
 use crate::sockets::channel_error::{ChannelError, ENTRY_BYTES_MAX, PRESENCE_BYTES_MAX};

@@ -9,9 +9,11 @@ use std::time::Duration;
 use actix_web::http::StatusCode;
 use futures_util::StreamExt;
 use serde_json::{Value, json};
-use synod::address::stable_hash;
-use synod::retry::{Backoff, Pauses};
-use synod::services::entities::{LiveAnswer, LiveRead, LiveUpdate, RawLiveRead, RowCursor};
+use synod::actor::Backoff;
+use synod::internal::actors::retry::Pauses;
+use synod::internal::entities::{LiveAnswer, LiveUpdate, RawLiveRead};
+use synod::internal::wire::address::stable_hash;
+use synod::services::entities::{LiveRead, RowCursor};
 use synod_macros::boxed;
 use tokio::time::{sleep, timeout};
 

@@ -8,7 +8,7 @@ use actix_web::body::{BodySize, BoxBody, MessageBody};
 use actix_web::http::header::SEC_WEBSOCKET_ACCEPT;
 use actix_web::web::Bytes;
 use actix_web::{HttpRequest, HttpResponse, Responder};
-use synod::actor::ShareCharge;
+use synod::internal::actors::actor::ShareCharge;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::sockets::queue::SendQueue;

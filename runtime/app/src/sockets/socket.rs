@@ -1,18 +1,17 @@
 //! [`Socket`]: the handle of one WebSocket, and what lives as long as the socket does.
 
 use std::any::Any;
-use std::fmt;
 use std::future::poll_fn;
-use std::mem;
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::task::{Poll, Waker};
+use std::{fmt, mem};
 
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use serde::Serialize;
-use synod::actor::CallerShare;
+use synod::internal::actors::actor::CallerShare;
 use synod::node::Node;
 use synod::services::entities::Principal;
 use tokio::sync::oneshot;

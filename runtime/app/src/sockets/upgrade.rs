@@ -11,9 +11,8 @@ use actix_web::{Error, FromRequest, HttpMessage, HttpRequest};
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use serde::de::DeserializeOwned;
-use synod::actor::{
-    Accepts, ActorRef, CallRules, Invocation, Remote, RemoteMessage, Serves, ShareCharge, SpawnError,
-};
+use synod::actor::{Accepts, ActorRef, Invocation, Remote, RemoteMessage, Serves, SpawnError};
+use synod::internal::actors::actor::{CallRules, ShareCharge};
 use synod::node::Node;
 use synod::services::Outcome;
 use synod::services::entities::Principal;
@@ -76,7 +75,7 @@ impl Upgrade {
     ) -> HttpResult<SocketResponse>
     where
         A: Remote + Clone + Send,
-        R: From<ActorRef<I>> + synod::actor::CallsWith<M, T> + 'static,
+        R: From<ActorRef<I>> + synod::internal::actors::actor::CallsWith<M, T> + 'static,
         I: Serves<A> + Accepts<M>,
         T: DeserializeOwned + 'static,
         M: RemoteMessage,

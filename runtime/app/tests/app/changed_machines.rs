@@ -9,13 +9,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
+use synod::internal::ProgramMachines;
+use synod::internal::entities::{ExportReport, ImportCheck};
 use synod::node::{Founders, RestoreOptions};
 use synod::services::backup::{ArchiveReader, ClusterBackupOptions};
-use synod::services::entities::{ExportReport, ImportCheck, Kinds};
+use synod::services::entities::Kinds;
 use synod::services::kv::{Call, Expect, Put};
 use synod::services::members::Entry;
 use synod::services::replicated::ReplicaError;
-use synod::services::{Outcome, ProgramMachines, SerdeStateMachine};
+use synod::services::{Outcome, SerdeStateMachine};
 use synod::sim::{Boot, SimCluster};
 use synod_app::prelude::*;
 use tokio::time::sleep;

@@ -8,7 +8,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
-use synod::services::{Applied, Frozen, ProgramMachines, SerdeStateMachine, StateMachine};
+use synod::internal::ProgramMachines;
+use synod::services::{Applied, Frozen, SerdeStateMachine, StateMachine};
 use synod_app::prelude::*;
 
 trait Part: Serialize + DeserializeOwned + Send + Sync + 'static {}

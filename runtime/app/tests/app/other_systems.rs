@@ -67,8 +67,9 @@ mod slow_syncs {
     use std::time::Duration;
 
     use synod::env::{Env, Spawner, Start};
+    use synod::internal::storage::Worker;
+    use synod::services::entities::NodeEntities;
     use synod::sim::{Boot, SimCluster, for_each_seed};
-    use synod::storage::Worker;
     use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
     use super::{App, Flag, with_flags};

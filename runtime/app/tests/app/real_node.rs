@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use synod::node::{Groups, Node, NodeBuilder};
+use synod::node::{Groups, Node, NodeBuilder, NodeOperations};
 use synod::services::kv::KvLimits;
 use synod::services::members::Cluster;
 use synod::transport::{Authority, Identity, PeerName, Role, Validity};

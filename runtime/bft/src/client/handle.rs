@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use synod::actor::CallRules;
+use synod::internal::actors::actor::CallRules;
 use synod::protocols::LogIndex;
 use synod::protocols::log::SessionTag;
 use synod::services::StateMachine;

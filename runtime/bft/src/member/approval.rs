@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use synod::actor::CallRules;
+use synod::internal::actors::actor::CallRules;
 use synod::wire::Form;
 use tokio::time::{Instant, sleep, timeout};
 

@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
+use synod::internal::storage::{read_page, write_page};
 use synod::protocols::StoreId;
-use synod::storage::{read_page, write_page};
 use synod::wire::Form;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};

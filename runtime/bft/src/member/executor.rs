@@ -7,10 +7,10 @@ use std::io::{self, Write};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use synod::internal::cluster::replicated::Application;
 use synod::protocols::log::{Body, Entry, SessionTag};
 use synod::protocols::session::{SessionLimits, Sessions, Verdict};
 use synod::protocols::{ClientId, LogIndex};
-use synod::services::replicated::Application;
 use synod::services::{Applied, Frozen, Objection, StateMachine};
 use synod::wire::Form;
 

@@ -11,9 +11,9 @@ use futures_util::stream;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use synod::Node;
+use synod::internal::storage::{read_page, write_page};
 use synod::node::{BackupError, BackupPart};
 use synod::services::StateMachine;
-use synod::storage::{read_page, write_page};
 
 use crate::member::executor::Executor;
 use crate::member::local::LocalMember;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use synod::address::node_id;
+use synod::internal::wire::address::node_id;
 use synod::prelude::PeerName;
 use synod::protocols::ClientId;
 

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use clap::Parser;
-use synod::address::MachineId;
+use synod::internal::storage::{BackupHeader, Disk, SimDisk, write_backup};
+use synod::internal::wire::address::MachineId;
 use synod::protocols::log::SnapshotMeta;
 use synod::protocols::{LogIndex, LogTime, Term};
-use synod::storage::{BackupHeader, Disk, SimDisk, write_backup};
 use synod_testkit::alone;
 
 use super::BackupCommand;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join;
 use serde_json::{Value, json};
+use synod::internal::recent_verdict;
 use synod::node::ProblemKind;
 use synod::protocols::vec_map::VecMap;
 use synod::services::members::ClusterStatus;
@@ -28,7 +29,7 @@ struct ClusterHealth {
 }
 
 pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
-    let (reports, verdict) = join(request.ask(Question::Health), request.node.recent_verdict()).await;
+    let (reports, verdict) = join(request.ask(Question::Health), recent_verdict(&request.node)).await;
     let (status, silent) = (request.cluster.known_status(), request.silent.borrow().clone());
     let health = ClusterHealth { status, reports, silent };
     let mut findings: Vec<Finding> = verdict.findings.iter().take(FINDINGS_MAX).cloned().collect();

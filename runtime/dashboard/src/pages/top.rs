@@ -2,6 +2,7 @@
 
 use futures_util::future::join;
 use serde_json::{Value, json};
+use synod::internal::recent_verdict;
 use synod::node::ProblemKind;
 use synod::services::verdict::Finding;
 use synod_gateway::HttpResult;
@@ -17,7 +18,7 @@ const REPORTED_ROWS: (usize, usize) = (1_000, 10);
 pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
     let question = Question::Load { rows_max: request.share(REPORTED_ROWS) };
     let (mut reports, verdict) =
-        join(request.ask::<LoadReport>(question), request.node.recent_verdict()).await;
+        join(request.ask::<LoadReport>(question), recent_verdict(&request.node)).await;
     let mut findings = verdict.findings.clone();
     // That verdict does not wait for a slow member, and takes its copies for missing.
     let is_late = |it: &Finding| {

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use synod::Node;
+use synod::internal::cluster::replicated::ReplicaSummary;
 use synod::node::KV;
 use synod::protocols::shard::{Placement, ShardPlace, ShardReplica};
 use synod::protocols::small_code::CollectMap;
 use synod::protocols::vec_map::VecMap;
 use synod::services::entities::Pools;
 use synod::services::members::{ClusterStatus, MemberState, View};
-use synod::services::replicated::ReplicaSummary;
 use synod::transport::PeerName;
 
 use super::events::Severity::{Critical, Info, Warning};

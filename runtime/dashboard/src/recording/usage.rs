@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 use synod::Node;
+use synod::internal::telemetry::{NodeLoad, PoolAsks};
 use synod::node::Service;
 use synod::services::entities::Pools;
-use synod::telemetry::{NodeLoad, PoolAsks};
 use tokio::time::Instant;
 
 /// With one reading a second, the rates cover about the same time as the tables of the hosts.

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use synod::actix::Message;
-use synod::services::members::NodeDelays;
-use synod::telemetry::{LoadRanking, NodeLoad};
+use synod::internal::cluster::cluster_facts::NodeDelays;
+use synod::internal::telemetry::{LoadRanking, NodeLoad};
 use synod::{Wire, interface};
 
 use crate::recording::counts::NamedFigures;

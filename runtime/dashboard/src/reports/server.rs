@@ -9,12 +9,12 @@ use futures_util::future::{join, join_all};
 use serde_json::{Value, to_string};
 use synod::actix::{Actor, Context, Handler, ResponseFuture};
 use synod::actor::SpawnError;
+use synod::internal::cluster::replicated::ReplicaSummary;
+use synod::internal::telemetry::NodeLoad;
 use synod::node::KV;
 use synod::protocols::small_code::{CollectMap, SortCold};
 use synod::services::entities::Pools;
 use synod::services::members::Cluster;
-use synod::services::replicated::ReplicaSummary;
-use synod::telemetry::NodeLoad;
 use synod::{Node, Remote};
 use tokio::time::timeout;
 

@@ -4,12 +4,12 @@
 
 use std::cmp::Reverse;
 
+use synod::internal::cluster::cluster_facts::NodeDelays;
+use synod::internal::telemetry::{LoadRow, ShardFigures, time_text};
 use synod::node::ProblemKind;
 use synod::protocols::repair::SlowCause;
 use synod::protocols::small_code::SortCold;
-use synod::services::members::NodeDelays;
 use synod::services::verdict::Finding;
-use synod::telemetry::{LoadRow, ShardFigures, time_text};
 
 use super::report::{NodeTimes, TopCause, TopReport};
 use crate::recording::events::listed;

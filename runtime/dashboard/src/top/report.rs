@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use synod::internal::cluster::cluster_facts::NodeDelays;
+use synod::internal::telemetry::{LoadKey, LoadRanking, LoadRow, NodeLoad, PoolAsks, ShardFigures};
 use synod::protocols::small_code::SortCold;
 use synod::protocols::vec_map::VecMap;
-use synod::services::members::NodeDelays;
-use synod::telemetry::{LoadKey, LoadRanking, LoadRow, NodeLoad, PoolAsks, ShardFigures};
 
 use crate::reports::messages::LoadReport;
 use crate::reports::survey::Silence;

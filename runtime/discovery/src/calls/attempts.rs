@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use synod::internal::actors::retry::{Resolver, Retry};
 use synod::protocols::balance::{Pick, PickOutcome};
 use synod::protocols::resilience::CallResult;
-use synod::retry::{Resolver, Retry};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::calls::error::{CallCause, FailedCall, Failure, FailureKind};

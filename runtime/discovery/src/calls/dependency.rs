@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod::Node;
-use synod::overload::PossibleEffect;
+use synod::internal::actors::overload::PossibleEffect;
 use tokio::time::Instant;
 
 use crate::calls::attempts::{AttemptPlan, Callee, limited};

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use synod::error::{AskError, Cause, Outcome};
-use synod::overload::RequestMark;
-use synod::retry::AttemptError;
+use synod::internal::actors::overload::RequestMark;
+use synod::internal::actors::retry::AttemptError;
 use synod_gateway::HttpError;
 
 /// The error of one attempt, and what it means. `?` turns any error into [`Failure::unknown`].

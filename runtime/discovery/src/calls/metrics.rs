@@ -1,8 +1,7 @@
 //! The metrics of calls. Their labels are the callee's name and fixed words, never an instance.
 
-use synod::telemetry::{
-    Counter, CounterFamily, Gauge, GaugeFamily, Histogram, HistogramFamily, Labels, Metrics,
-};
+use synod::internal::telemetry::HistogramFamily;
+use synod::telemetry::{Counter, CounterFamily, Gauge, GaugeFamily, Histogram, Labels, Metrics};
 
 use crate::calls::error::CallCause;
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use synod::address::stable_hash;
+use synod::actor::Backoff;
+use synod::internal::wire::address::stable_hash;
 use synod::protocols::balance::BalancerConfig;
 use synod::protocols::resilience::{BreakerConfig, RetryBudgetConfig};
-use synod::retry::Backoff;
 
 /// A longer time counts as this one, so that adding it to an instant cannot overflow.
 const LONGEST: Duration = Duration::from_secs(24 * 60 * 60);

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 use synod::protocols::Timestamp;
 use synod::protocols::balance::{
     Backend, Balancer, EjectionCause, EjectionEvent, Pick, PickOutcome, Reason, Strategy,

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use synod::env::Clock;
+use synod::internal::actors::retry::Pauses;
 use synod::protocols::Timestamp;
 use synod::protocols::prng::Prng;
 use synod::protocols::resilience::{
     Breaker, BreakerState, Bulkhead, CallResult, Permit, RateLimiter, RetryBudget,
 };
-use synod::retry::Pauses;
 use synod::telemetry::Gauge;
 
 use crate::calls::error::{CallCause, FailedCall};

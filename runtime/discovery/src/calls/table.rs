@@ -9,7 +9,7 @@ use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use synod::Node;
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 use synod::node::Problem;
 use synod::protocols::prng::Prng;
 use synod::protocols::resilience::{BreakerConfig, BreakerState};

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 use synod::services::members::{MemberState, View};
 
 use crate::config::error::{DocumentError, one_line};

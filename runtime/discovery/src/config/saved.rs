@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use bytes::BytesMut;
 use serde::{Deserialize, Serialize};
 use synod::env::Env;
-use synod::storage::{Disk, read_page, write_page};
+use synod::internal::storage::{Disk, read_page, write_page};
 use synod::wire::{Form, decode, encode};
 
 use crate::config::document::{DOCUMENT_BYTES_MAX, Document};

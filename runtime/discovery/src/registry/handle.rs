@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod::Node;
-use synod::actor::CallRules;
-use synod::overload::PossibleEffect;
+use synod::internal::actors::actor::CallRules;
+use synod::internal::actors::overload::PossibleEffect;
 use synod::services::ServiceError;
 use synod_macros::boxed;
 use tokio::time::timeout;

@@ -5,7 +5,8 @@ use std::future::pending;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use synod::actor::{ActorRef, ActorSystem, Interface, UntypedRef};
+use synod::actor::{ActorRef, ActorSystem, Interface};
+use synod::internal::actors::actor::UntypedRef;
 use synod::transport::PeerName;
 use tokio::sync::watch;
 

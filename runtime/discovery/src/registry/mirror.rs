@@ -7,10 +7,10 @@ use std::mem::take;
 use std::sync::Arc;
 
 use synod::actor::ActorSystem;
-use synod::address::stable_hash;
+use synod::internal::cluster::names::NameChange;
+use synod::internal::wire::address::stable_hash;
 use synod::protocols::prng::Prng;
 use synod::services::members::View;
-use synod::services::names::NameChange;
 use synod::services::rows::RowChange;
 use tokio::sync::watch;
 

@@ -12,7 +12,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use synod::actor::Reason;
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 use synod::protocols::prng::Prng;
 use synod::services::members::MemberState;
 use tokio::sync::{Semaphore, watch};

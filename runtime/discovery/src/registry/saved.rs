@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use serde::{Deserialize, Serialize};
-use synod::storage::{read_page, write_page};
+use synod::internal::storage::{read_page, write_page};
 use synod::wire::{Form, decode, encode};
 use tokio::time::{sleep, timeout};
 

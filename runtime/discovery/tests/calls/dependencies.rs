@@ -8,8 +8,8 @@ use actix_web::ResponseError;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use synod::Node;
+use synod::actor::Backoff;
 use synod::error::Outcome::{NotExecuted, Unknown};
-use synod::retry::Backoff;
 use synod::sim::{Boot, SimCluster};
 use synod_discovery::calls::{
     BreakerConfig, BreakerState, CallCause, CallOptions, ClientError, Dependency, FailedCall, Failure,

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use synod::storage::{Disk, DiskFile, LogOptions};
+use synod::internal::storage::{Disk, DiskFile};
+use synod::node::LogOptions;
 
 pub(super) struct FailingDisk {
     pub(super) disk: Arc<dyn Disk>,

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use synod::storage::{read_page, write_page};
+use synod::internal::storage::{read_page, write_page};
 use synod_discovery::config::{ReleaseRule, WriteOptions};
 use tokio::time::{Instant, sleep};
 

@@ -2,7 +2,7 @@
 //!
 //! nacos#1873, #3934, #4829, #7697 and #10209: the restart of one server deregistered instances, or gave callers empty lists.
 
-use synod::node::RestoreOptions;
+use synod::node::{NodeOperations, RestoreOptions};
 use synod::services::backup::ClusterBackupOptions;
 use synod_discovery::registry::{Check, Health, Instance, RegistryError};
 

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{FutureExt, StreamExt, stream};
-use synod::address::node_id;
+use synod::internal::wire::address::node_id;
 use synod::node::{Founders, GroupError, Groups, Listed, Node};
 use synod::protocols::small_code::CollectMap;
 use synod::protocols::vec_map::VecMap;
 use synod::protocols::{LogIndex, NodeId};
 use synod::services;
-use synod::services::entities::{Entities, Pools};
+use synod::services::entities::{ClusterEntities, Entities, Pools};
 use synod::services::kv::Kv;
 use synod::services::members::{Cluster, ClusterMember, ClusterStatus, DepartureError, MemberState};
 use synod::services::registers::Registers;

@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use synod::Node;
 use synod::error::Cause;
-use synod::services::entities::{Entities, WorkflowError};
+use synod::services::entities::{ClusterEntities, Entities, WorkflowError};
 use synod::services::kv::Consistency;
 use synod::services::members::Cluster;
 use tokio::time::{Instant, sleep};

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
-use synod::overload::{OverloadDetector, QueueTrend};
+use synod::internal::actors::overload::{OverloadDetector, QueueTrend};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use synod::Node;
+use synod::internal::actors::overload::RequestMark;
 use synod::node::Service;
-use synod::overload::RequestMark;
 use synod::telemetry::{Counter, Gauge};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::hash::{BuildHasher, RandomState};
 
 use parking_lot::Mutex;
-use synod::address::node_id;
+use synod::internal::wire::address::node_id;
 use synod::transport::PeerName;
 
 /// Maximum number of cursors. The oldest is forgotten first.

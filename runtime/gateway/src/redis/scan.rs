@@ -4,11 +4,10 @@ use std::hash::{BuildHasher, RandomState};
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
+use synod::internal::cluster::kv::system_prefix;
 use synod::protocols::{NodeId, Outcome};
 use synod::services::caches::{ByteCache, KeyCursor};
-use synod::services::kv::{
-    Call, Consistency, KeyValue, KvCause, KvError, Operation, RANGE_BYTES, Txn, system_prefix,
-};
+use synod::services::kv::{Call, Consistency, KeyValue, KvCause, KvError, Operation, RANGE_BYTES, Txn};
 use tokio::time::Instant;
 
 use crate::auth::clients::Need;

@@ -4,8 +4,9 @@ use std::borrow::Cow;
 
 use actix_web::HttpRequest;
 use percent_encoding::percent_decode_str;
+use synod::internal::cluster::kv::system_prefix;
 use synod::node::GROUP_KEYS;
-use synod::services::kv::{BadKey, KEY_LIMIT, system_prefix};
+use synod::services::kv::{BadKey, KEY_LIMIT};
 
 use crate::fault::Fault;
 use crate::request::group_path;

@@ -11,6 +11,7 @@ use actix_web::{HttpRequest, HttpResponse};
 use bytes::Bytes;
 use futures_util::stream::{self, LocalBoxStream};
 use futures_util::{Stream, StreamExt};
+use synod::node::NodeOperations;
 use synod::services::backup::{BackupError, ClusterBackupOptions};
 use tokio::time::timeout;
 

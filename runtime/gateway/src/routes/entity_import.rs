@@ -3,7 +3,7 @@
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Payload};
 use actix_web::{HttpRequest, HttpResponse, Result};
-use synod::services::entities::ImportMode;
+use synod::internal::entities::ImportMode;
 
 use crate::request::body;
 use crate::request::query::{Query, malformed};

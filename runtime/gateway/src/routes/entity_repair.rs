@@ -3,8 +3,9 @@
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Payload};
 use actix_web::{HttpRequest, HttpResponse, Result};
+use synod::internal::entities::{GatewayAccess, PatchMode};
 use synod::protocols::Outcome;
-use synod::services::entities::{GatewayAccess, PatchMode, Principal};
+use synod::services::entities::Principal;
 
 use crate::auth::admin::admit;
 use crate::auth::authenticator::key_of_client;

@@ -10,7 +10,8 @@ use actix_web::http::header::{ACCEPT, CONTENT_TYPE};
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use futures_util::future::join;
-use synod::node::{DataCheck, Node, Problem, Serving};
+use synod::internal::cluster::node::DataCheck;
+use synod::node::{Node, Problem, Serving};
 use synod::services::kv::Consistency;
 use synod_macros::boxed;
 

@@ -3,7 +3,8 @@
 use actix_web::http::StatusCode;
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse, Result};
-use synod::services::entities::{IndexError, RawIndexQuery};
+use synod::internal::entities::RawIndexQuery;
+use synod::services::entities::IndexError;
 
 use crate::auth::clients::Need;
 use crate::request::key;

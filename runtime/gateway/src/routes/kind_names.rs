@@ -2,7 +2,7 @@
 
 use actix_web::HttpRequest;
 use actix_web::web::Data;
-use synod::services::entities::KindAlias;
+use synod::internal::actors::entity_name::KindAlias;
 
 use crate::auth::authenticator::Caller;
 use crate::auth::clients::Need;

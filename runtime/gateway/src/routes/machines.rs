@@ -4,7 +4,7 @@ use actix_web::http::StatusCode;
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use serde_json::json;
-use synod::services::entities::json_of;
+use synod::internal::wire::json::untyped::json_of;
 use synod::services::replicated::{ReplicaCause, ReplicaError};
 
 use crate::fault::Fault;

@@ -8,6 +8,7 @@ use actix_web::http::{Method, StatusCode};
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use serde::{Deserialize, Serialize};
+use synod::internal::{recent_verdict, replace_member, verdict_within};
 use synod::services::members::{ClusterMember, ClusterStatus, MemberState, UpgradeError};
 use synod::transport::PeerName;
 
@@ -70,7 +71,7 @@ pub(crate) async fn list(request: HttpRequest, state: Data<GatewayState>) -> Res
     let mut spare = status.spare();
     // The view gives only an upper limit: a voter that is up may lag, or have lost its disk.
     if let Some(node) = state.first.node().filter(|_| spare > Some(0)) {
-        spare = spare.min(Some(node.recent_verdict().await.spare_voters.unwrap_or_default()));
+        spare = spare.min(Some(recent_verdict(&node).await.spare_voters.unwrap_or_default()));
     }
     Ok(HttpResponse::Ok().json(Nodes::of(&status, spare)))
 }
@@ -80,7 +81,7 @@ pub(crate) async fn drain(request: HttpRequest, state: Data<GatewayState>) -> Re
     let deadline = deadline_of(&request, &state)?;
     let name = named(&request);
     if let Some(node) = state.first.node().filter(|node| node.cluster().is_ok())
-        && let Some(reason) = node.verdict_within(deadline.left() / 4).await.differing_copy(&name)
+        && let Some(reason) = verdict_within(&node, deadline.left() / 4).await.differing_copy(&name)
     {
         return Ok(HttpResponse::from_error(HttpError::new(StatusCode::CONFLICT, reason)));
     }
@@ -114,7 +115,7 @@ pub(crate) async fn replace(request: HttpRequest, state: Data<GatewayState>) -> 
     let (deadline, old) = (query.deadline(&request, &state.config)?, named(&request));
     let new = query.text("name")?.ok_or_else(|| malformed("name", "give the name of the new node"))?;
     let node = state.first.node().ok_or_else(|| Fault::NoRoute(request.path().to_owned()))?;
-    let left = deadline.finish(node.replace_member(&old, &new)).await??;
+    let left = deadline.finish(replace_member(&node, &old, &new)).await??;
     Ok(HttpResponse::Ok().json(serde_json::json!({ "done": left.is_empty(), "left": left })))
 }
 

@@ -4,7 +4,7 @@ use actix_web::http::Method;
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use serde_json::json;
-use synod::services::entities::{PlacementError, WithoutReplica};
+use synod::services::entities::{ClusterEntities, PlacementError, WithoutReplica};
 
 use crate::fault::Fault;
 use crate::request::query::{Query, malformed};

@@ -5,8 +5,10 @@ use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use synod::internal::cluster::members::LeaderDrainError;
+use synod::internal::verdict_within;
 use synod::services::entities::ShardStatus;
-use synod::services::members::{DepartureError, LeaderDrainError};
+use synod::services::members::DepartureError;
 
 use crate::fault::Fault;
 use crate::request::query::Query;
@@ -96,7 +98,7 @@ pub(crate) async fn drained_leaders(
         LeaderDrainError::Map(error) => DepartureError::Map(error).into(),
         refusal => Fault::LeaderDrain(refusal),
     })?;
-    let leads = node.verdict_within(deadline.left() / 2).await.led_groups(name);
+    let leads = verdict_within(&node, deadline.left() / 2).await.led_groups(name);
     Ok(HttpResponse::Ok().json(json!({ "node": name, "drained": is_drained, "leads": leads })))
 }
 

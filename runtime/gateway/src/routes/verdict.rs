@@ -3,6 +3,7 @@
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use serde_json::json;
+use synod::internal::verdict_within;
 use synod::services::members::DepartureError;
 use synod::services::verdict::{Absence, Finding, Verdict};
 
@@ -66,5 +67,5 @@ async fn judge(request: &HttpRequest, query: &Query<'_>, state: &GatewayState) -
     let deadline = query.deadline(request, &state.config)?;
     let node = state.first.node().filter(|node| node.cluster().is_ok());
     let node = node.ok_or_else(|| Fault::NoRoute(request.path().to_owned()))?;
-    Ok(node.verdict_within(deadline.left().mul_f32(0.9)).await)
+    Ok(verdict_within(&node, deadline.left().mul_f32(0.9)).await)
 }

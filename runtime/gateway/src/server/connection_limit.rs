@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
 use synod::Node;
-use synod::actor::{CallerShare, ShareCharge, ShareCounter};
+use synod::internal::actors::actor::{CallerShare, ShareCharge, ShareCounter};
 use synod::node::{Problem, ProblemKind, Service};
 use synod::telemetry::Gauge;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};

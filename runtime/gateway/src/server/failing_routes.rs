@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures_util::future::{BoxFuture, ready};
 use parking_lot::RwLock;
 use synod::Node;
+use synod::internal::telemetry::FailureShare;
 use synod::node::{Problem, ProblemKind, Service};
-use synod::telemetry::FailureShare;
 
 const ROUTES_MAX: usize = 256;
 

@@ -12,8 +12,8 @@ use actix_web::http::{Method, StatusCode};
 use actix_web::middleware::Next;
 use actix_web::web::{Bytes, Data};
 use synod::Node;
-use synod::overload::RequestMark;
-use synod::telemetry::TraceSpan;
+use synod::internal::actors::overload::RequestMark;
+use synod::internal::telemetry::TraceSpan;
 
 use crate::auth::authenticator::Caller;
 use crate::auth::origin::check_host;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod::Node;
+use synod::internal::telemetry::{LoadKey, LoadProfile, LoadRanking, LoadSample, NodeLoad};
 use synod::node::Service;
-use synod::telemetry::{LoadKey, LoadProfile, LoadRanking, LoadSample, NodeLoad};
 use tokio::time::Instant;
 
 const SLOW_REQUEST: Duration = Duration::from_secs(1);

@@ -3,7 +3,7 @@
 use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::http::header::{HeaderName, HeaderValue};
 use synod::Node;
-use synod::telemetry::TraceSpan;
+use synod::internal::telemetry::TraceSpan;
 
 const TRACEPARENT: &str = "traceparent";
 /// The longest standard method. A client can send any word.

@@ -3,7 +3,7 @@
 use std::num::NonZeroUsize;
 
 use bytes::Bytes;
-use synod::node::NodeBuilder;
+use synod::node::{NodeBuilder, NodeOperations};
 use synod::transport::{Address, Authority, Identity, PeerName, Role, Validity};
 
 use super::*;

@@ -12,7 +12,7 @@ use hyper::header::{HOST, HeaderValue, UPGRADE};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, Version};
 use synod::Node;
-use synod::actor::{CallRules, CallerShare};
+use synod::internal::actors::actor::{CallRules, CallerShare};
 use synod::services::entities::Principal;
 use synod_app::http::TokenEnd;
 use synod_macros::boxed;

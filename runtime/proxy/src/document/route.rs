@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::Method;
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 use synod::protocols::prng::Prng;
 use synod_discovery::calls::{BalancerConfig, BreakerConfig, Policy, Strategy};
 use toml::Spanned;

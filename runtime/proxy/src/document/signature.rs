@@ -4,7 +4,7 @@
 
 use hyper::Method;
 use serde_json::{Map, Value};
-use synod::wire::{parameter, takes};
+use synod::internal::wire::{parameter, takes};
 
 use crate::document::target::{Argument, EntityTarget, IndexTarget, MessageRule, RouteTarget};
 use crate::document::template::Template;

@@ -4,7 +4,7 @@ use std::hash::{BuildHasher, RandomState};
 
 use hyper::HeaderMap;
 use hyper::header::{CACHE_CONTROL, COOKIE, HeaderName, HeaderValue, SET_COOKIE};
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 use synod_discovery::calls::CallOptions;
 
 use crate::document::cors::Cors;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod::env::Env;
-use synod::storage::{read_page, write_page};
+use synod::internal::storage::{read_page, write_page};
 use synod_discovery::outbound::http::{fetch, parse_url};
 use synod_discovery::outbound::tls::client_config;
 use synod_gateway::token_hash;

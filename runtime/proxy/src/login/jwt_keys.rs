@@ -4,7 +4,7 @@ use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind};
 use serde::Deserialize;
 use serde_json::Value;
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 
 /// Maximum number of keys in a written set, and of those that are tried for one token.
 pub(super) const KEYS_MAX: usize = 64;

@@ -7,7 +7,7 @@ use rcgen::{
     KeyUsagePurpose, PublicKeyData, SanType, SerialNumber,
 };
 use ring::rand::{SecureRandom, SystemRandom};
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 use x509_parser::parse_x509_certificate;
 
 use crate::mesh::certificate::{certificates, host_name, spiffe_name};

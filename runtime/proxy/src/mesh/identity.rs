@@ -12,7 +12,7 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 use synod::transport::crypto_provider;
 use tokio_rustls::TlsAcceptor;
 

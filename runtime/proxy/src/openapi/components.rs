@@ -1,7 +1,7 @@
 //! Names the types of all kinds in one document. Equal types share a name, and different ones never do.
 
 use serde_json::{Map, Value};
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 
 use crate::document::signature::ANSWER_TYPES;
 

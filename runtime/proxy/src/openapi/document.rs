@@ -8,8 +8,9 @@ use futures_util::future::join_all;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Response, StatusCode};
 use serde_json::{Map, Value, json};
-use synod::address::stable_hash;
-use synod::wire::JsonForm;
+use synod::internal::wire::JsonForm;
+use synod::internal::wire::address::stable_hash;
+use synod::services::entities::NodeEntities;
 use tokio::time::Instant;
 
 use crate::auth::node_login::NodeLogin;

@@ -12,7 +12,7 @@ use ring::digest::{Context, SHA256};
 use serde_json::{Value, json};
 use synod::Node;
 use synod::actor::ActorRef;
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 use synod::services::members::{Cluster, MemberState};
 use synod::telemetry::{Counter, Gauge};
 use synod::transport::PeerName;

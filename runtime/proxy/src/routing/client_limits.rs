@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
-use synod::actor::{CallerShare, ShareCharge, ShareCounter, counted_address};
+use synod::internal::actors::actor::{CallerShare, ShareCharge, ShareCounter, counted_address};
 
 use crate::auth::identity::Authentication;
 use crate::document::route::ProxyRoute;

@@ -10,7 +10,7 @@ use hyper::body::Frame;
 use hyper::header::{ACCEPT, HeaderValue, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode, Version};
-use synod::actor::CallerShare;
+use synod::internal::actors::actor::CallerShare;
 use synod::services::entities::LiveReadError;
 use synod_app::live::{
     EVENT_HEADERS, EventRead, EventStream, LAST_EVENT_ID, ReadFailure, check_names, query_pairs,

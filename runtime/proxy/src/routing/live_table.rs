@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use synod::actor::ShareCounter;
+use synod::internal::actors::actor::ShareCounter;
 
 use crate::document::route::ProxyRoute;
 use crate::document::table::RouteTable;

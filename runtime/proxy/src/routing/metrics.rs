@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use synod::Node;
-use synod::actor::counted_address;
-use synod::telemetry::{Counter, CounterFamily, Histogram, HistogramFamily, Labels};
+use synod::internal::actors::actor::counted_address;
+use synod::internal::telemetry::HistogramFamily;
+use synod::telemetry::{Counter, CounterFamily, Histogram, Labels};
 use synod_gateway::{FailingRoutes, RequestLoad};
 use tokio::time::Instant;
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde_json::Value;
 use synod::Node;
-use synod::wire::JsonForm;
+use synod::internal::wire::JsonForm;
+use synod::services::entities::{ClusterEntities, NodeEntities};
 
 use crate::document::error::Checked;
 use crate::document::route::{ProxyRoute, WeightedTarget};

@@ -8,10 +8,10 @@ use std::path::Path;
 
 use synod::Node;
 use synod::env::Env;
+use synod::internal::storage::{read_page, write_page};
 use synod::services::ServiceError;
 use synod::services::members::Cluster;
 use synod::services::rows::Rows;
-use synod::storage::{read_page, write_page};
 use synod_discovery::config::ConfigCentre;
 
 use crate::document::stored::StoredRoutes;

@@ -6,7 +6,8 @@ use hyper::header::{HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{HeaderMap, Response};
 use synod::Node;
-use synod::telemetry::{TraceContext, TraceSampler, TraceSpan};
+use synod::internal::telemetry::{TraceSampler, TraceSpan};
+use synod::telemetry::TraceContext;
 
 use crate::document::route::ProxyRoute;
 

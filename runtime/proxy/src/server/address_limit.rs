@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use synod::actor::counted_address;
+use synod::internal::actors::actor::counted_address;
 
 use crate::settings::ProxySettings;
 

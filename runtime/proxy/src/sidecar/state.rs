@@ -4,7 +4,8 @@ use std::error::Error;
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use synod::telemetry::{Metrics, TraceSampler};
+use synod::internal::telemetry::TraceSampler;
+use synod::telemetry::Metrics;
 use synod_discovery::calls::{DetachedCalls, DetachedClient, Policy};
 use synod_discovery::registry::Health;
 use tokio::sync::watch;

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::{Method, StatusCode};
-use synod::actor::CallEffect;
-use synod::services::entities::{Entities, GatewayAccess};
+use synod::internal::actors::actor::CallEffect;
+use synod::internal::entities::GatewayAccess;
+use synod::services::entities::Entities;
 use tokio::time::Instant;
 
 use crate::document::route::ProxyRoute;

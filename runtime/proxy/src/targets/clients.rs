@@ -7,9 +7,9 @@ use hyper::StatusCode;
 use parking_lot::Mutex;
 use serde_json::Value;
 use synod::Node;
-use synod::actor::UntypedRef;
+use synod::internal::actors::actor::UntypedRef;
+use synod::internal::entities::GatewayAccess;
 use synod::node::TrialCopy;
-use synod::services::entities::GatewayAccess;
 use synod_discovery::calls::{CallOptions, ClientError, Dependency, ServiceClient};
 use tokio::time::Instant;
 

@@ -9,14 +9,16 @@ use actix_web::ResponseError;
 use bytes::Bytes;
 use hyper::{Response, StatusCode};
 use serde_json::json;
-use synod::actor::{CallEffect, CallRules, CallerShare};
 use synod::error::Outcome;
-use synod::overload::RequestMark;
+use synod::internal::actors::actor::{CallEffect, CallRules, CallerShare};
+use synod::internal::actors::entity_name::ID_BYTES_MAX;
+use synod::internal::actors::overload::RequestMark;
+use synod::internal::entities::GatewayAccess;
+use synod::internal::wire::JsonForm;
+use synod::internal::wire::json::untyped::json_of;
 use synod::services::entities::{
-    Entities, GatewayAccess, ID_BYTES_MAX, IdempotencyError, RawWorkflow, WorkflowError, WorkflowStatus,
-    json_of,
+    Entities, IdempotencyError, NodeEntities, RawWorkflow, WorkflowError, WorkflowStatus,
 };
-use synod::wire::JsonForm;
 use synod_discovery::calls::Failure;
 use synod_gateway::{HttpError, LoadShedder, token_hash, workflow_status_json};
 use tokio::time::{Instant, timeout_at};

@@ -2,8 +2,9 @@
 
 use hyper::StatusCode;
 use synod::Node;
-use synod::actor::CallRefusal;
 use synod::error::{AskError, Cause, Outcome};
+use synod::internal::actors::actor::CallRefusal;
+use synod::services::entities::NodeEntities;
 use synod_discovery::calls::{CallCause, FailedCall};
 use tokio::time::{Instant, timeout_at};
 

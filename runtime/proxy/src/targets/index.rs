@@ -3,8 +3,9 @@
 use futures_util::TryFutureExt;
 use hyper::{Response, StatusCode};
 use serde_json::json;
-use synod::services::entities::{GatewayAccess, IndexError, RawIndexQuery};
-use synod::wire::JsonForm;
+use synod::internal::entities::{GatewayAccess, RawIndexQuery};
+use synod::internal::wire::JsonForm;
+use synod::services::entities::IndexError;
 use synod_app::live::query_pairs;
 use tokio::time::Instant;
 

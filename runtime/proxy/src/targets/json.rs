@@ -5,8 +5,9 @@ use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
 use serde_json::{Map, Number, Value, json};
 use synod::error::Outcome;
-use synod::services::entities::json_of;
-use synod::wire::{Form, encode, json_integer, normalize_json, with_argument, with_literal_text};
+use synod::internal::wire::json::untyped::json_of;
+use synod::internal::wire::{json_integer, normalize_json, with_argument, with_literal_text};
+use synod::wire::{Form, encode};
 
 use crate::document::target::{Argument, MessageRule};
 use crate::document::template::Variables;

@@ -3,8 +3,8 @@
 use hyper::Method;
 use hyper::header::ACCEPT;
 use hyper::http::request::Parts;
-use synod::services::entities::RawLiveRead;
-use synod::wire::JsonForm;
+use synod::internal::entities::RawLiveRead;
+use synod::internal::wire::JsonForm;
 use synod_app::live::{EventRead, ReadFailure};
 use synod_gateway::accepts_events;
 use tokio::time::Instant;

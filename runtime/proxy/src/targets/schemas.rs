@@ -10,7 +10,8 @@ use hyper::StatusCode;
 use serde_json::{Map, Value};
 use synod::Node;
 use synod::actor::LookupError;
-use synod::wire::{JsonForm, parameter, takes};
+use synod::internal::wire::{JsonForm, parameter, takes};
+use synod::services::entities::NodeEntities;
 use synod_discovery::registry::Registry;
 use tokio::time::{Instant, timeout};
 

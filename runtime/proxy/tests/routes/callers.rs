@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use serde_json::json;
+use synod::internal::wire::json::untyped::json_of;
 use synod::prelude::*;
-use synod::services::entities::{self, TestEntity, json_of};
+use synod::services::entities;
+use synod::services::entities::TestEntity;
 use synod::wire::{Form, decode, encode};
 use synod_testkit::eventually;
 
@@ -149,7 +151,12 @@ fn user(name: &str) -> entities::Principal {
 /// The message `lot.Who` of bob, as a member sends it.
 fn of_bob() -> Bytes {
     let mut bytes = BytesMut::new();
-    encode(&LotWho { caller: entities::CallerField(user("bob")), n: 0 }, Form::Named, &mut bytes).unwrap();
+    encode(
+        &LotWho { caller: synod::internal::entities::CallerField(user("bob")), n: 0 },
+        Form::Named,
+        &mut bytes,
+    )
+    .unwrap();
     bytes.freeze()
 }
 
@@ -278,8 +285,13 @@ fn clients_and_gateways_of_earlier_versions_are_refused() {
         eventually("the client knows the pool", async || client.reach_pools().of_kind("lot").await.is_some())
             .await;
         let pool = client.reach_pools().of_kind("lot").await.unwrap();
-        let claimed =
-            pool.call_with(entities::GatewayAccess::WithCaller, ("lot", "1"), "lot.Who", of_bob(), limit);
+        let claimed = pool.call_with(
+            synod::internal::entities::GatewayAccess::WithCaller,
+            ("lot", "1"),
+            "lot.Who",
+            of_bob(),
+            limit,
+        );
         assert_eq!(claimed.await, Err(DENIED));
         let who = |node: &Node| node.entities_of::<Lot>().unwrap().get("1").who(user("bob"), 1);
         assert_eq!(who(&client).await, Err(DENIED));

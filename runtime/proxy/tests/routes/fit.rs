@@ -34,7 +34,7 @@ impl synod::wire::Wire for Renamed {
         Described::describe(schema);
     }
 
-    fn wire_json_type() -> synod::wire::JsonType {
+    fn wire_json_type() -> synod::internal::wire::JsonType {
         Described::wire_json_type()
     }
 }
@@ -52,7 +52,7 @@ impl synod::wire::Wire for Rolling {
         Described::describe(schema);
     }
 
-    fn wire_json_type() -> synod::wire::JsonType {
+    fn wire_json_type() -> synod::internal::wire::JsonType {
         if IS_DEPLOYED.load(Ordering::SeqCst) {
             Duration::wire_json_type()
         } else {

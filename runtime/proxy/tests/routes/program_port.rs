@@ -6,6 +6,7 @@ use std::time::UNIX_EPOCH;
 
 use clap::Parser;
 use rustls::pki_types::CertificateDer;
+use synod::services::entities::{EntityCall, NodeEntities};
 use synod_app::cli::processes::{Place, prepare};
 use synod_app::prelude::{App, Data, EntityOptions, HttpResult, Json, Node, json};
 use synod_app::process::run_node;

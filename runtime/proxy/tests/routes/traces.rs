@@ -1,6 +1,6 @@
 //! The header `traceparent` on its way through the gateway.
 
-use synod::telemetry::TraceSampler;
+use synod::internal::telemetry::TraceSampler;
 
 use super::gateway::{Gateway, run};
 

@@ -5,11 +5,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_cluster::kv::{Call, Consistency, Expect, Kv, Put, PutOutcome};
 use synod_protocols::Outcome;
 use synod_protocols::prng::Prng;
 use tokio::time::{Instant, sleep};
 
-use crate::services::kv::{Call, Consistency, Expect, Kv, Put, PutOutcome};
 use crate::sim::study::cluster::StudyCluster;
 use crate::sim::study::history::{SHARED, number};
 

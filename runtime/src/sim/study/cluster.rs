@@ -4,14 +4,15 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use synod_actors::env::Env;
+use synod_cluster::kv::Kv;
+use synod_cluster::node::Node;
+use synod_storage::LogOptions;
 use synod_transport::PeerName;
 
-use crate::env::Env;
-use crate::node::Node;
-use crate::services::kv::Kv;
+use crate::extensions::NodeOperations;
 use crate::sim::simulation::Simulation;
 use crate::sim::study::history::ClientHistory;
-use crate::storage::LogOptions;
 
 /// Where every simulated node listens.
 pub(crate) const PORT: u16 = 7400;

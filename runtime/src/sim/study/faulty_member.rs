@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_actors::env::{Env, Open};
+use synod_actors::links::Deaf;
 use synod_protocols::Incarnation;
 use synod_protocols::prng::Prng;
 use synod_transport::{Address, Lane, Link, PeerName, Role};
 use tokio::time::sleep;
 
-use crate::env::{Env, Open};
-use crate::sim::noise::{Deaf, gossip, noise, unreachable_term};
+use crate::sim::noise::{gossip, noise, unreachable_term};
 use crate::sim::study::cluster::{GROUP, PORT, StudyCluster};
 
 /// How many frames it sends at once at most.

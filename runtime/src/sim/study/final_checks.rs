@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_cluster::kv::{Call, Consistency, Expect, KeyValue, Kv, Put, Range};
 use synod_transport::PeerName;
 use tokio::time::{Instant, sleep};
 
-use crate::services::kv::{Call, Consistency, Expect, KeyValue, Kv, Put, Range};
 use crate::sim::study::cluster::StudyCluster;
 use crate::sim::study::history::{ClientHistory, SHARED, number};
 

@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use synod_cluster::kv::KvError;
 use synod_protocols::Outcome;
-
-use crate::services::kv::KvError;
 
 /// The key to which every client adds.
 pub(crate) const SHARED: &str = "shared";

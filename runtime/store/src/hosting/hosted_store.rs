@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod::Node;
-use synod::actor::{ActorSystem, CallRules};
-use synod::address::stable_hash;
+use synod::actor::ActorSystem;
+use synod::internal::actors::actor::CallRules;
+use synod::internal::wire::address::stable_hash;
 use synod::protocols::prng::Prng;
 use synod::protocols::{NodeId, Outcome, StoreId};
 use tokio::time::{Instant, timeout_at};

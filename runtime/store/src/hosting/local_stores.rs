@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::RwLock;
 use synod::Node;
 use synod::actor::ActorSystem;
-use synod::address::node_id;
+use synod::internal::wire::address::node_id;
 use synod::protocols::NodeId;
 use synod::protocols::vec_map::VecMap;
 use synod::services::ServiceError;

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use synod::actix::{Actor, Context, Handler, Message, ResponseFuture};
 use synod::actor::{NamedRef, SpawnError};
-use synod::address::node_id;
+use synod::internal::wire::address::node_id;
 use synod::protocols::NodeId;
 use synod::{Remote, Wire, interface};
 

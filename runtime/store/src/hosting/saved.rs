@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::io;
 
 use bytes::{Bytes, BytesMut};
-use synod::address::MachineId;
+use synod::internal::storage::{Change, Keys};
+use synod::internal::wire::address::MachineId;
 use synod::protocols::{Protocol, StoreId};
-use synod::storage::{Change, Keys};
 use synod::wire::{Form, decode, encode};
 use tokio::sync::oneshot;
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 use synod::protocols::prng::Prng;
 use synod::services::Outcome;
 use tokio::sync::{Mutex as AsyncMutex, MutexGuard};

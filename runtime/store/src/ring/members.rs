@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use synod::address::node_id;
+use synod::internal::wire::address::node_id;
 use synod::protocols::{NodeId, StoreId};
 use synod::services::members::{ClusterMember, MemberState, View};
 use synod::transport::PeerName;

@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, join_all};
-use synod::address::node_id;
+use synod::internal::cluster::members::SlowCause;
+use synod::internal::replace_member;
+use synod::internal::storage::SimDisk;
+use synod::internal::wire::address::node_id;
 use synod::node::ProblemKind;
 use synod::protocols::raft::{Duty, Role};
-use synod::services::members::SlowCause;
 use synod::services::replicated::Change;
 use synod::services::verdict::{Absence, Finding};
 use synod::sim::simulate;
-use synod::storage::SimDisk;
 use synod_store::{Level, Stores};
 use tokio::time::sleep;
 
@@ -302,7 +303,7 @@ impl Operator {
         } else if text.contains(&format!("`synod nodes replace {name} {name}`")) {
             let asked = self.fleet.pick(self.fleet.running().into_values());
             // The advice returns until it has worked.
-            let _left = asked.node.replace_member(name, name).await;
+            let _left = replace_member(&asked.node, name, name).await;
         } else if text.contains(&format!("`synod member replace {name}`")) {
             self.replace(Kind::Map, name).await;
         } else if text.contains(&format!("`synod member --group {GROUP} replace {name}`")) {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use synod::actor::ActorRef;
+use synod::services::entities::NodeEntities;
 use synod::services::kv::{Call, Consistency, Kv, Put, Range};
 use synod_store::{Level, NodeStores};
 use tokio::sync::RwLock;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use synod::env::{Clock, Env, Spawner, Start};
+use synod::internal::storage::{Disk, SimDisk, Worker};
 use synod::protocols::Timestamp;
-use synod::storage::{Disk, SimDisk, Worker};
 
 /// The folder of the records of stores and registers.
 const KEYS: &str = "keys";

@@ -2,7 +2,7 @@
 
 use synod::Node;
 use synod::node::Group;
-use synod::services::entities::{EntityOptions, Kinds};
+use synod::services::entities::{EntityOptions, Kinds, NodeEntities};
 use synod::services::kv::{Call, Put};
 use tokio::time::{sleep, timeout};
 

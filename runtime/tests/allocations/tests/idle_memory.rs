@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use stats_alloc::Region;
-use synod::node::{Node, RaftConfig, StartError};
+use synod::node::{LogOptions, Node, RaftConfig, StartError};
 use synod::services::replicated::Replicated;
 use synod::sim::{Boot, SimCluster};
-use synod::storage::LogOptions;
 use tokio::time::sleep;
 
 use crate::counter::Counter;

@@ -5,12 +5,12 @@ use std::sync::mpsc::channel;
 
 use bytes::Bytes;
 use stats_alloc::Region;
-use synod::address::MachineId;
+use synod::internal::storage::{Change, DamagedLog, Keys, KeysOptions, OpenKeys, RealDisk, ThreadWorker};
+use synod::internal::wire::address::MachineId;
 use synod::protocols::paxos::registers::{self, Command, Condition, Config, Registers, Reply};
 use synod::protocols::prng::Prng;
 use synod::protocols::protocol::{Effect, Input, KeyWork, Outbox, Recovered};
 use synod::protocols::{NodeId, Protocol, StoreId, Timestamp, Token, WriteId};
-use synod::storage::{Change, DamagedLog, Keys, KeysOptions, OpenKeys, RealDisk, ThreadWorker};
 use synod::telemetry::Metrics;
 
 use crate::isolation::{ALLOCATOR, alone};

@@ -4,10 +4,11 @@
 
 use bytes::{Bytes, BytesMut};
 use stats_alloc::Region;
+use synod::internal::cluster::kv::Command;
 use synod::protocols::log::SessionTag;
 use synod::protocols::session::{SessionLimits, Sessions, Verdict};
 use synod::protocols::{ClientId, LogIndex, LogTime};
-use synod::services::kv::{Command, Expect, Map, Put};
+use synod::services::kv::{Expect, Map, Put};
 use synod::services::{Applied, StateMachine};
 use synod::wire::{Form, encode};
 

@@ -10,21 +10,25 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod::actor::{
     Accepts, ActorRef, ActorSystem, Ask, Factory, Interface, Invocation, NamedAsk, NamedRef, Remote,
-    RemoteMessage, Scope, Serves, UntypedRef,
+    RemoteMessage, Scope, Serves,
 };
 use synod::cache::{BackedCache, BackingStore, Cache};
-use synod::driver::{DriverHandle, Host};
+use synod::driver::Host;
 use synod::env::Env;
 use synod::error::AskError;
-use synod::node::{Groups, Machine, NodeBuilder, NodeConfig};
+use synod::internal::actors::actor::UntypedRef;
+use synod::internal::actors::retry::{Resolver, Retry};
+use synod::internal::cluster::driver::DriverHandle;
+use synod::internal::storage::{Disk, Keys, Log, SnapshotReader, SnapshotReceiver, Snapshots, Store};
+use synod::internal::telemetry::TraceSpan;
+use synod::node::{Groups, Machine, NodeBuilder, NodeConfig, NodeOperations, StoppedNode};
 use synod::protocols::Protocol;
-use synod::retry::{Resolver, Retry};
 use synod::services::StateMachine;
+use synod::services::entities::{EntityCall, NodeEntities};
 use synod::services::queues::{ReliableReceiver, ReliableSender};
 use synod::services::topics::Subscription;
 use synod::services::transient::Relays;
-use synod::storage::{Disk, Keys, Log, SnapshotReader, SnapshotReceiver, Snapshots, Store};
-use synod::telemetry::{Metrics, TraceSpan};
+use synod::telemetry::Metrics;
 use synod::transport::Lookup;
 use synod::{Node, sim};
 

@@ -2,23 +2,25 @@
 
 use std::borrow::Borrow;
 use std::error::Error;
-use std::io::Read;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod::actor::{Accepts, Interface, RemoteMessage};
+use synod::internal::cluster::replicated::LeaderAnswer;
 use synod::prelude::Bytes;
+use synod::services::StateMachine;
 use synod::services::backup::ClusterBackup;
 use synod::services::caches::{ByteCache, ClusterCache};
-use synod::services::entities::{Entities, Pools, RawWorkflow, WorkflowCall, WorkflowHandle};
+use synod::services::entities::{
+    ClusterEntities, Entities, Pools, RawWorkflow, WorkflowCall, WorkflowHandle,
+};
 use synod::services::kv::{Kv, WatchStream};
 use synod::services::locks::{Lock, Ownership};
 use synod::services::members::Cluster;
 use synod::services::names::{ActorNames, NamedActors};
 use synod::services::registers::Registers;
-use synod::services::replicated::{Backup, LeaderAnswer, Remote, Replica, Replicated};
+use synod::services::replicated::{Backup, Remote, Replica, Replicated};
 use synod::services::rows::Rows;
-use synod::services::{StateMachine, offline};
 
 use crate::any;
 
@@ -140,9 +142,7 @@ assert_send! {
     [I: Interface + Accepts<M>, M: RemoteMessage + Clone] {
         NamedActors::<I>::ask::<M>(any(), any(), any(), any()),
     }
-    [R: Read + Send + 'static] { offline::restore::<R>(any(), any(), any(), any()) }
     [S: StateMachine] {
-        offline::state_at_rest::<S>(any(), any(), any(), any()),
         Replica::<S>::answer(any(), any(), any()),
         Replica::<S>::status(any()),
         Replicated::<S>::backup(any(), any(), any(), any()),

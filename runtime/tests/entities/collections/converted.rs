@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use futures_util::future::join;
+use synod::node::LogOptions;
 use synod::prelude::*;
 use synod::services::entities::{Collection, HostedEntity, Kinds, RowCursor, RowPage, TestEntity};
-use synod::storage::LogOptions;
 use tokio::time::sleep;
 
 use crate::entities::beyond_memory::has_problem;

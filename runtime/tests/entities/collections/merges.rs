@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join;
+use synod::node::LogOptions;
 use synod::prelude::*;
-use synod::storage::LogOptions;
 
 use super::shelf::{ShelfModel, Step, kinds, shelf};
 use crate::entities::beyond_memory::has_problem;

@@ -3,11 +3,10 @@
 use std::sync::atomic::Ordering;
 
 use serde_json::json;
-use synod::node::RestoreOptions;
+use synod::node::{LogOptions, RestoreOptions};
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
 use synod::services::entities::WithoutReplica;
-use synod::storage::LogOptions;
 use tokio::time::sleep;
 
 use crate::entities::backup::back_up;

@@ -4,9 +4,9 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
+use synod::node::LogOptions;
 use synod::protocols::prng::Prng;
-use synod::services::entities::TestEntity;
-use synod::storage::LogOptions;
+use synod::services::entities::{EntityCall, NodeEntities, TestEntity};
 use tokio::time::{sleep, timeout};
 
 use crate::entities::collections::shelf::{DEADLINE, Shelf, ShelfModel, Step, kinds, script, shelf};

@@ -4,9 +4,9 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use synod::internal::ProgramMachines;
 use synod::node::RestoreOptions;
 use synod::prelude::*;
-use synod::services::ProgramMachines;
 use synod::services::entities::WorkflowStatus;
 use synod::sim::group_states;
 use tokio::time::sleep;

@@ -3,13 +3,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use synod::services::ProgramMachines;
-use synod::services::backup::{
-    BackupError, BackupFold, BackupSegment, ClusterBackupOptions, FoldReport, LogBackup, LogBackupOptions,
-    LogCut, LogMarks,
+use synod::internal::storage::{LogMarks, SimDisk};
+use synod::internal::{
+    BackupFold, BackupSegment, FoldReport, LogBackup, LogBackupOptions, LogCut, ProgramMachines, log_backup,
 };
+use synod::services::backup::{BackupError, ClusterBackupOptions};
 use synod::sim::{GroupState, group_states};
-use synod::storage::SimDisk;
 
 use crate::entities::backup::back_up;
 use crate::entities::world::World;
@@ -76,7 +75,7 @@ impl PointFiles {
 
 impl Chain {
     pub(super) async fn begin(world: &World) -> Self {
-        let log = world.node("a").log_backup("test", LogBackupOptions::default());
+        let log = log_backup(&world.node("a"), "test", LogBackupOptions::default());
         let first = log.begin().await.expect("nothing fails");
         let mut chain = Self { log, saved: LogMarks::default(), files: PointFiles::default() };
         chain.store(first).await;

@@ -5,9 +5,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod::internal::{HistoryQuery, PlaceMonitor, RestorePoint, SEGMENT_FOLDER};
 use synod::node::{RestoreOptions, Service};
 use synod::protocols::prng::Prng;
-use synod::services::backup::{HistoryQuery, PlaceMonitor, RestorePoint, SEGMENT_FOLDER};
 use synod::services::members::Cluster;
 use tokio::time::{Instant, sleep};
 

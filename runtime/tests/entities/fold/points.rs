@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use synod::internal::ProgramMachines;
 use synod::node::RestoreOptions;
-use synod::services::ProgramMachines;
 use synod::sim::group_states;
 use tokio::time::sleep;
 

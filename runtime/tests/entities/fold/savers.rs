@@ -5,11 +5,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use synod::Node;
+use synod::internal::ProgramMachines;
 use synod::prelude::*;
 use synod::protocols::prng::Prng;
+use synod::services::SerdeStateMachine;
 use synod::services::entities::Collection;
 use synod::services::kv::{Call, Put};
-use synod::services::{ProgramMachines, SerdeStateMachine};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 

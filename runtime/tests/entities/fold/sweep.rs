@@ -4,10 +4,11 @@ use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
 
+use synod::internal::storage::SegmentReader;
 use synod::node::RestoreOptions;
 use synod::protocols::prng::Prng;
 use synod::protocols::sim::NetworkConfig;
-use synod::services::backup::{ClusterBackupOptions, SegmentReader};
+use synod::services::backup::ClusterBackupOptions;
 use synod::sim::{GroupState, group_states};
 use tokio::time::sleep;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
-use synod::actor::CallRules;
+use synod::internal::actors::actor::CallRules;
 use synod::prelude::*;
 use synod::protocols::prng::Prng;
 use synod::services::entities::{WorkflowError, WorkflowStatus};

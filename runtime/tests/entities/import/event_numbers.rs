@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use serde_json::json;
+use synod::internal::entities::{ExportFilter, ImportMode, PatchMode};
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
-use synod::services::entities::{Collection, ExportFilter, ImportMode, PatchMode, RebuildMode};
+use synod::services::entities::{Collection, RebuildMode};
 
 use super::{Ages, Guest, assert_refused, checked, guest, import, kinds, run};
 use crate::entities::backup::back_up;

@@ -8,9 +8,10 @@ use std::path::Path;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserializer, Serializer};
 use serde_json::json;
+use synod::internal::entities::{ExportFilter, ImportCheck, ImportMode, PatchMode};
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
-use synod::services::entities::{Collection, ExportFilter, ImportCheck, ImportMode, PatchMode, RebuildMode};
+use synod::services::entities::{Collection, RebuildMode};
 
 use super::{export, import, kinds, run};
 use crate::entities::backup::back_up;

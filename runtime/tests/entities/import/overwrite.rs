@@ -1,6 +1,6 @@
 //! An overwrite resets no omitted field, and moves unique values between the entities that it changes.
 
-use synod::services::entities::{ImportCheck, ImportMode};
+use synod::internal::entities::{ImportCheck, ImportMode};
 
 use super::{GUEST_MAIL, assert_refused, guest, import, kinds, run};
 use crate::entities::workflows::job::seconds;

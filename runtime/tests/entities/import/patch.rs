@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use synod::services::entities::PatchMode::{self, Merge, Remove, Replace, Restore};
-use synod::services::entities::{ExportFilter, ImportMode};
+use synod::internal::entities::PatchMode::{Merge, Remove, Replace, Restore};
+use synod::internal::entities::{ExportFilter, ImportMode, PatchMode};
+use synod::services::entities::NodeEntities;
 
 use super::{GUEST_MAIL, Guest, GuestByAge, export, guest, import, kinds, run, visit};
 use crate::entities::world::{TIMEOUT, World};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use synod::services::entities::{IndexError, Kinds};
+use synod::services::entities::{IndexError, Kinds, NodeEntities};
 use tokio::time::sleep;
 
 use crate::entities::erasure::{SECRET, purge, traces};

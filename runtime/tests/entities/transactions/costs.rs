@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use synod::services::entities::NodeEntities;
 use tokio::time::{Instant, sleep};
 
 use super::accounts::{Bank, SECOND, run};

@@ -3,9 +3,10 @@
 use bytes::BytesMut;
 use futures_util::future::join;
 use serde_json::json;
-use synod::address::stable_hash;
+use synod::internal::entities::GatewayAccess;
+use synod::internal::wire::address::stable_hash;
 use synod::prelude::*;
-use synod::services::entities::{GatewayAccess, Resolution, ResolveError, TransactionError};
+use synod::services::entities::{Resolution, ResolveError, TransactionError};
 use synod::wire::{Form, encode};
 use tokio::time::sleep;
 

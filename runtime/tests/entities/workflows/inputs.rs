@@ -91,7 +91,7 @@ fn a_caller_that_a_client_stored_does_not_count_after_a_deploy() {
         let run = async |id| cluster.node("a").await.entities().unwrap().workflow("till", "1", id);
         // Only JSON may have a field that is no parameter.
         let forge = Box::pin(async { run("forged").await.for_outsider().start("till.Pay", OF_BOB).await });
-        synod::actor::CallRules::OF_HTTP_API.around(forge).await.0.unwrap();
+        synod::internal::actors::actor::CallRules::OF_HTTP_API.around(forge).await.0.unwrap();
         cluster.restart("a");
         run("verified").await.start("till.Pay", OF_BOB).await.unwrap();
         cluster.restart("a");

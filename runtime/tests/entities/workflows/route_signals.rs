@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use serde_json::json;
+use synod::internal::wire::with_argument;
 use synod::prelude::*;
 use synod::sim::SimCluster;
-use synod::wire::{Form, encode, with_argument};
+use synod::wire::{Form, encode};
 
 use crate::entities::repetitions::host;
 

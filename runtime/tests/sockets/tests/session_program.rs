@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use synod::actor::CallRules;
+use synod::internal::actors::actor::CallRules;
 use synod::services::entities::Principal;
 use synod_app::actix_web::{HttpMessage, HttpRequest};
 use synod_app::http::TokenEnd;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use synod_app::SimClient;
+use synod_app::synod::services::entities::{EntityWorkflows, NodeEntities};
 use synod_app::synod::sim::SimCluster;
 
 use super::SHARDS;

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use synod_app::synod::services::entities::NodeEntities;
 use synod_app::synod::sim::SimCluster;
 
 use super::paths::{left, order_of};

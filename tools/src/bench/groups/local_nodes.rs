@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use synod::node::NodeConfig;
+use synod::node::{NodeConfig, NodeOperations};
 use synod::prelude::Node;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use synod::node::{LinkThread, Node};
+use synod::node::{LinkThread, Node, NodeOperations};
 use synod::services::kv::Kv;
 use synod_gateway::Status;
 use tempfile::TempDir;

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use synod::Node;
-use synod::node::Founders;
-use synod::services::entities::EntityOptions;
+use synod::node::{Founders, NodeOperations};
+use synod::services::entities::{EntityOptions, NodeEntities};
 use synod::services::members::{Entry, MemberState};
 use synod::sim::Simulation;
 use synod::transport::PeerName;

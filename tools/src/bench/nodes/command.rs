@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use futures_util::future::try_join_all;
-use synod::services::entities::EntityOptions;
+use synod::services::entities::{EntityOptions, NodeEntities};
 use synod::services::members::MemberState;
 use synod::sim::{Simulation, simulate_on};
 use synod::transport::PeerName;

@@ -11,7 +11,7 @@ use futures_util::{StreamExt, TryStreamExt};
 #[cfg(target_os = "linux")]
 use rustix::fs::{Advice, fadvise};
 use serde::{Deserialize, Serialize};
-use synod::node::{Node, RaftConfig};
+use synod::node::{Node, NodeOperations, RaftConfig};
 use synod::services::replicated::Replicated;
 use synod::transport::{Authority, Identity, Validity};
 

@@ -12,7 +12,7 @@ use synod::env::{Clock, Env, Network, NetworkError, Open, Spawner};
 use synod::protocols::Timestamp;
 use synod::protocols::log::{Body, Entries};
 use synod::protocols::raft::{Config, Raft};
-use synod::storage::{SimDisk, Worker};
+use synod::internal::storage::{SimDisk, Worker};
 use synod::transport::memory::{Calm, MemoryTransport, Network as Hub, Process};
 use synod::transport::{Config as LinkConfig, Peer, StartError, Transport};
 

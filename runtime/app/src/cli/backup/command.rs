@@ -3,21 +3,20 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use synod::node::{KV, NodeConfig};
-use synod::services::ProgramMachines;
+use synod::internal::ProgramMachines;
+use synod::node::{KV, NodeConfig, StoppedNode};
 use synod::services::kv::Map;
 
-use super::cluster;
 use super::coverage::print_coverage;
 use super::description::{Description, STANDARD_STREAM, verify, verify_input};
 use super::destination::Destination;
 use super::listing::print_list;
 use super::location::BackupLocation;
-use super::online;
 use super::point::PointReader;
 use super::report::{report, warn_of_gaps};
 use super::restore_time::RestoreTime;
 use super::stored::StoredBackup;
+use super::{cluster, online};
 use crate::cli::connection::{Connection, GroupOption};
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note, print};

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::json;
-use synod::services::backup::NoPoint;
+use synod::internal::NoPoint;
 
 use super::location::BackupLocation;
 use super::report::utc_ms;

@@ -5,8 +5,8 @@ use std::io::{self, IsTerminal, Read};
 use std::path::Path;
 
 use indicatif::ProgressBar;
+use synod::internal::storage::{BackupFault, BackupHeader, BackupReader};
 use synod::services::backup::{ArchiveContents, ArchiveHeader, ArchiveReader, is_archive};
-use synod::storage::{BackupFault, BackupHeader, BackupReader};
 
 use super::progress::{bar, reading};
 use crate::cli::failure::Failure;

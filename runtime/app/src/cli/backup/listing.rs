@@ -5,10 +5,9 @@
 use std::io::Read;
 
 use serde_json::{Value, json};
-use synod::services::backup::{
-    ArchiveHeader, ArchiveReader, FullBackup, INCOMPLETE_SUFFIX, is_archive, split_backup_name,
-};
-use synod::storage::{BackupFault, BackupReader};
+use synod::internal::storage::{BackupFault, BackupReader};
+use synod::internal::{FullBackup, INCOMPLETE_SUFFIX, split_backup_name};
+use synod::services::backup::{ArchiveHeader, ArchiveReader, is_archive};
 use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
 

@@ -6,7 +6,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use synod::services::backup::{NamePage, SEGMENT_FOLDER, list_all};
+use synod::internal::{NamePage, SEGMENT_FOLDER, list_all};
 
 use super::blocking::block_on;
 use super::destination::Destination;

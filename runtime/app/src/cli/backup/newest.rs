@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
+use synod::internal::{HistoryQuery, PlaceCluster, PlaceHistory, uncovered_parts};
 use synod::protocols::small_code::SortCold;
-use synod::services::backup::{HistoryQuery, PlaceCluster, PlaceHistory, uncovered_parts};
 
 use super::coverage::{plausible_ms, warn_of_future, warn_of_no_segments};
 use super::description::Description;

@@ -5,7 +5,7 @@ use std::path::Path as FilePath;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use synod::storage::{BackupFault, BackupHeader, BackupReader};
+use synod::internal::storage::{BackupFault, BackupHeader, BackupReader};
 use ureq::http::{Request, Response};
 use ureq::{Agent, Body};
 

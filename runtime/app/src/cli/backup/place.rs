@@ -6,7 +6,7 @@ use actix_web::web::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
-use synod::services::backup::{BackupPlace, NamePage, SEGMENT_FOLDER};
+use synod::internal::{BackupPlace, NamePage, SEGMENT_FOLDER};
 use tokio::sync::mpsc::{self, Receiver};
 
 use super::blocking::{PIECES_MAX, on_thread};

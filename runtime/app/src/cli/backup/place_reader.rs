@@ -1,6 +1,6 @@
 //! Asks a directory or a bucket about its clusters and segments, for code that blocks.
 
-use synod::services::backup::{
+use synod::internal::{
     HistoryQuery, NoHistory, PLACE_FILE, PlaceCluster, PlaceHistory, PlaceIndex, PlaceReader,
 };
 

@@ -6,11 +6,11 @@ use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use synod::services::ProgramMachines;
-use synod::services::backup::{
-    BackupError, BackupFold, FoldReport, HistoryQuery, NoPoint, PlaceHistory, PlaceIndex, RestorePoint,
+use synod::internal::storage::RealDisk;
+use synod::internal::{
+    BackupFold, FoldReport, HistoryQuery, NoPoint, PlaceHistory, PlaceIndex, ProgramMachines, RestorePoint,
 };
-use synod::storage::RealDisk;
+use synod::services::backup::BackupError;
 
 use super::coverage::{explain, plausible_ms, warn_of_future, warn_of_no_segments, warn_of_outage, way_back};
 use super::description::Description;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use indicatif::HumanBytes;
 use serde::Serialize;
 use serde_json::json;
+use synod::internal::storage::BackupHeader;
 use synod::node::KV;
 use synod::services::backup::{ArchiveContents, ArchiveHeader, ArchivePart};
-use synod::storage::BackupHeader;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use synod::internal::telemetry::{LoadKey, LoadProfile, LoadRanking};
 use synod::protocols::prng::Prng;
-use synod::telemetry::{LoadKey, LoadProfile, LoadRanking};
 
 const MICROSECOND: Duration = Duration::from_micros(1);
 const SECOND: Duration = Duration::from_secs(1);

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use synod::services::entities::NodeEntities;
 use synod::services::entities::{EntityOptions, IndexError, Kinds, Live};
 use synod_gateway::HttpError;
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use synod::Wire;
 use synod::node::Node;
+use synod::services::entities::NodeEntities;
 use synod::services::entities::{
     Entity, EntityKind, EntityOptions, FeedBatch, Kinds, Live, Projection, Receive,
 };

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use synod::services::entities::NodeEntities;
 use synod::services::entities::{EntityOptions, Kinds, Live, StepError, Workflow};
 use synod_gateway::{Config, token_hash};
 

@@ -2,6 +2,7 @@
 
 use futures_util::FutureExt;
 use futures_util::future::try_join_all;
+use synod::internal::{recent_verdict, verdict_within};
 use synod::services::backup::ClusterBackupOptions;
 use synod::services::kv::{Call, Put};
 use synod::services::transient::TransientOptions;
@@ -134,7 +135,7 @@ async fn operate(node: Node) {
     while backup.next().await.unwrap().is_some() {}
     assert!(node.restored_part("part").await.unwrap().is_none());
     assert!(node.remove_replicated("d").await.unwrap());
-    let _verdicts = (node.verdict().await, node.verdict_within(TIMEOUT).await, node.recent_verdict().await);
+    let _verdicts = (node.verdict().await, verdict_within(&node, TIMEOUT).await, recent_verdict(&node).await);
     let _reports = (node.problems().await, node.statuses().await, node.is_only_gateway().await);
     let _ = (node.readiness().await, node.serving().await);
     assert!(node.stuck().now_or_never().is_none() && node.failed().now_or_never().is_none());

@@ -61,5 +61,8 @@ fn usual_types_travel_and_keep_the_bytes_of_an_opaque_field() {
 #[test]
 fn a_number_that_cannot_be_zero_is_another_type() {
     assert_ne!(Schema::of::<NonZero<u32>>(), Schema::of::<u32>());
-    assert!(matches!(<NonZero<u8> as wire::Wire>::wire_json_type(), wire::JsonType::Integer(1, 255)));
+    assert!(matches!(
+        <NonZero<u8> as wire::Wire>::wire_json_type(),
+        synod::internal::wire::JsonType::Integer(1, 255)
+    ));
 }

@@ -1,7 +1,7 @@
 //! The check of an import gives each value exactly, or refuses it with its column and what to write.
 
 use serde_json::Value;
-use synod::services::entities::{CheckedLine, ImportCheck, ImportColumns};
+use synod::internal::entities::{CheckedLine, ImportCheck, ImportColumns};
 use synod_app::prelude::*;
 
 use super::{Customer, FIRM_TYPES, with_entities};

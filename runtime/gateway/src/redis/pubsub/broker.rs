@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use synod::actor;
-use synod::address::node_id;
+use synod::internal::wire::address::node_id;
 use synod::node::{Node, Service};
 use synod::protocols::NodeId;
 use synod::protocols::vec_map::VecMap;

@@ -4,7 +4,7 @@ use std::fmt;
 
 use mlua::{Error, Lua, Table, Value};
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
-use synod::wire::{HAS_ARBITRARY_PRECISION, JSON_NUMBER};
+use synod::internal::wire::{HAS_ARBITRARY_PRECISION, JSON_NUMBER};
 
 use crate::redis::script::values::DEPTH_MAX;
 

@@ -4,13 +4,13 @@
 
 use std::time::Duration;
 
-use synod::address::idempotency_tag;
 use synod::protocols::LogIndex;
 use synod::protocols::log::SessionTag;
 use synod::services::kv::{
     Call, Compare, DeleteOutcome, Expect, KvError, Operation, OperationResult, Put, PutOutcome, Txn,
     TxnOutcome,
 };
+use synod::services::replicated::idempotency_tag;
 
 use crate::backend::service::Map;
 use crate::request::deadline::Deadline;

@@ -41,7 +41,7 @@ impl Shelf {
     }
 
     pub(crate) fn may_write(&self) -> bool {
-        synod::actor::CallRules::check_write().is_ok()
+        synod::internal::actors::actor::CallRules::check_write().is_ok()
     }
 
     /// It could write.

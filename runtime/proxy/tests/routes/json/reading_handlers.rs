@@ -3,8 +3,8 @@
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
-use synod::actor::CallRules;
 use synod::cache::{BackedCache, BackingStore, Cache, WriteMode};
+use synod::internal::actors::actor::CallRules;
 use synod::prelude::*;
 use synod::services::kv::{Call, Consistency, Operation, Put, Txn};
 use synod::services::transient::TransientOptions;

@@ -4,9 +4,10 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod::actor::{CallEffect, CallRules};
-use synod::services::entities::GatewayAccess;
-use synod::wire::JsonForm;
+use synod::internal::actors::actor::{CallEffect, CallRules};
+use synod::internal::entities::GatewayAccess;
+use synod::internal::wire::JsonForm;
+use synod::services::entities::NodeEntities;
 
 use super::program::{TARGETS, serve, target_of};
 

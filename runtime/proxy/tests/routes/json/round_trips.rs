@@ -8,10 +8,12 @@ use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
-use synod::actor::{CallEffect, CallRules};
+use synod::internal::actors::actor::{CallEffect, CallRules};
+use synod::internal::entities::{GatewayAccess, RawLiveRead};
+use synod::internal::wire::json::untyped::json_of;
+use synod::internal::wire::{JsonForm, with_literal_text};
 use synod::prelude::*;
-use synod::services::entities::{GatewayAccess, RawLiveRead, json_of};
-use synod::wire::{Form, JsonForm, encode, with_literal_text};
+use synod::wire::{Form, encode};
 use synod_testkit::eventually;
 
 use super::super::gateway::{Gateway, run};

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde::de::Error;
 use serde::{Deserializer, Serializer};
 use serde_json::{Value, json};
-use synod::address::stable_hash;
+use synod::internal::wire::address::stable_hash;
 use synod::prelude::*;
 
 /// Like a UUID: a text in its readable form, and else bytes.

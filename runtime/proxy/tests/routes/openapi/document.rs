@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use synod::internal::wire::FieldError;
 use synod::prelude::*;
-use synod::wire::{FieldError, Schema};
+use synod::wire::Schema;
 use synod_testkit::eventually;
 
 use super::super::gateway::{Gateway, run};

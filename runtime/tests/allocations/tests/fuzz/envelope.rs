@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use synod::error::{AskError, Cause};
-use synod::wire::{Call, Grant, Head, Load, Reserved};
+use synod::internal::wire::{Call, Grant, Head, Load, Reserved};
 
 use crate::fuzz::target::{Target, Verdict, unsealed};
 

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use synod::address::MachineId;
+use synod::internal::storage::{DamagedLog, Disk, OpenError, RecoveredLog, SetAside, SimDisk, Store, Write};
+use synod::internal::wire::address::MachineId;
 use synod::protocols::LogIndex;
 use synod::protocols::prng::Prng;
-use synod::storage::{DamagedLog, Disk, OpenError, RecoveredLog, SetAside, SimDisk, Store, Write};
 
 use crate::fuzz::memory_store::{SEGMENT, at_once, get, open, put, write};
 use crate::fuzz::target::{Target, Verdict};

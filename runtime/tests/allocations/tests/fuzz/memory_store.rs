@@ -4,10 +4,11 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use futures_util::FutureExt;
-use synod::address::MachineId;
-use synod::storage::{
-    DamagedLog, Disk, LogOptions, OpenError, OpenReport, OpenStore, SimDisk, Store, Worker, Write, WriteFault,
+use synod::internal::storage::{
+    DamagedLog, Disk, OpenError, OpenReport, OpenStore, SimDisk, Store, Worker, Write, WriteFault,
 };
+use synod::internal::wire::address::MachineId;
+use synod::node::LogOptions;
 use synod::telemetry::Metrics;
 
 /// The size of a segment.

@@ -3,11 +3,11 @@
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use synod::address::MachineId;
+use synod::internal::storage::{DamagedLog, SimDisk, SnapshotFault, Store};
+use synod::internal::wire::address::MachineId;
 use synod::protocols::log::SnapshotMeta;
 use synod::protocols::prng::Prng;
 use synod::protocols::{LogIndex, LogTime, NodeId, Term};
-use synod::storage::{DamagedLog, SimDisk, SnapshotFault, Store};
 
 use crate::fuzz::memory_store::{at_once, open};
 use crate::fuzz::target::{Target, Verdict};

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use futures_util::future::{BoxFuture, join_all};
 use serde_json::{Value, json};
 use synod::node::{Problem, Service};
+use synod::services::entities::NodeEntities;
 use synod::services::kv::{Call, Put};
 use tokio::time::sleep;
 

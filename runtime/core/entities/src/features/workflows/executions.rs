@@ -1,0 +1,163 @@
+//! The workflows that a region has in memory during one tenure, and the callers that wait for their results.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
+use std::task::Waker;
+
+use parking_lot::Mutex;
+use synod_actors::actor::ActorSystem;
+use synod_cluster::node::Node;
+use synod_protocols::vec_map::VecMap;
+use synod_telemetry::{Counter, CounterFamily};
+use tokio::sync::oneshot;
+
+use crate::features::workflows::execution::Execution;
+use crate::model::kinds::registry::Kinds;
+use crate::model::workflow_steps::history::WorkflowEnd;
+use crate::model::workflow_steps::name::WorkflowName;
+use crate::model::workflow_steps::resources::{FailingSteps, KindResources};
+use crate::model::workflow_steps::wakers::ReadyWorkflows;
+
+/// What the workflows of all shards of one pool on a node share.
+pub(crate) struct WorkflowHost {
+    pub(super) system: ActorSystem,
+    pub(super) kinds: Kinds,
+    by_kind: VecMap<String, Arc<KindResources>>,
+    /// For a kind that the program does not have, and whose workflows therefore pause.
+    other_kinds: Arc<KindResources>,
+    /// The [`ReadyWorkflows::call_token`] of each shard.
+    call_tokens: Mutex<VecMap<u32, Weak<()>>>,
+}
+
+impl WorkflowHost {
+    pub(crate) fn new(node: &Node, kinds: Kinds, failures: &CounterFamily) -> Arc<Self> {
+        let resources = |kind: &str| {
+            let failures = failures.get_or_create_owned(&vec![("kind", kind.to_owned())]);
+            let permits =
+                if kinds.settings.is_trial_copy() { 0 } else { kinds.workflows(kind).options.calls_max };
+            (kind.to_owned(), KindResources::new(permits, failures))
+        };
+        let all: Vec<_> = kinds.names().map(resources).collect();
+        node.add_service(Arc::new(FailingSteps(all.clone())));
+        let (system, by_kind) = (node.system().clone(), all.into_iter().collect());
+        let other_kinds = KindResources::new(0, Counter::default());
+        Arc::new(Self { system, kinds, by_kind, other_kinds, call_tokens: Mutex::default() })
+    }
+
+    /// Whether another host of this shard would have to repeat an outside call.
+    pub(crate) fn has_running_calls(&self, shard: u32) -> bool {
+        self.call_tokens.lock().get(&shard).is_some_and(|token| token.strong_count() > 1)
+    }
+
+    pub(super) fn resources(&self, kind: &str) -> &Arc<KindResources> {
+        self.by_kind.lookup(kind).unwrap_or(&self.other_kinds)
+    }
+}
+
+/// The workflows of one shard.
+pub(crate) struct Executions {
+    pub(super) host: Arc<WorkflowHost>,
+    /// Those that run, or have changes that are not committed. All others are only in the journal.
+    pub(super) by_name: BTreeMap<WorkflowName, Box<Execution>>,
+    pub(super) ready: Arc<ReadyWorkflows>,
+    /// Those to advance when a round is committed.
+    pub(super) unsettled: BTreeSet<(u64, WorkflowName)>,
+    /// Those that wait for a record on the disk.
+    pub(super) unread: Vec<WorkflowName>,
+    /// Those whose next change waits for a transaction that holds their entity.
+    pub(super) locked: BTreeSet<WorkflowName>,
+    /// Those that were paused when the tenure began, until their reason is read.
+    pub(super) paused: BTreeSet<WorkflowName>,
+    /// Erased entities whose workflows the journal still has, each with the round of the erasure.
+    erased: Vec<(String, u64)>,
+    pub(super) is_reading: bool,
+    pub(super) waiters: BTreeMap<WorkflowName, Vec<oneshot::Sender<WorkflowEnd>>>,
+}
+
+impl Executions {
+    pub(crate) fn of_shard(host: Arc<WorkflowHost>, shard: u32) -> Self {
+        let executions = Self::new(host);
+        executions.host.call_tokens.lock().insert(shard, Arc::downgrade(&executions.ready.call_token));
+        executions
+    }
+
+    fn new(host: Arc<WorkflowHost>) -> Self {
+        let (by_name, ready, unsettled, unread, locked, waiters) = Default::default();
+        Self {
+            host,
+            by_name,
+            ready,
+            unsettled,
+            unread,
+            locked,
+            paused: BTreeSet::new(),
+            erased: Vec::new(),
+            is_reading: false,
+            waiters,
+        }
+    }
+
+    /// Wakes this task when the future of a workflow can go on.
+    pub(crate) fn register(&self, waker: &Waker) {
+        self.ready.waker.register(waker);
+    }
+
+    /// A workflow that is in memory.
+    pub(crate) fn find(&self, name: &WorkflowName) -> Option<&Execution> {
+        self.by_name.get(name).map(Box::as_ref)
+    }
+
+    /// Forgets everything, and queues the workflows that the next tenure has to replay.
+    pub(super) fn reset(&mut self, runnable: Vec<WorkflowName>) {
+        *self =
+            Self { ready: self.ready.clone(), is_reading: self.is_reading, ..Self::new(self.host.clone()) };
+        *self.ready.names.lock() = runnable.into();
+    }
+
+    /// Has a workflow advanced. The region does that before it returns to its mailbox, so nothing is woken.
+    pub(super) fn queue(&self, name: WorkflowName) {
+        self.ready.names.lock().push_back(name);
+    }
+
+    /// Takes an execution back. Once it is only in the journal, its callers get its result.
+    pub(super) fn put(&mut self, execution: Box<Execution>) {
+        let name = execution.name.clone();
+        if execution.open_round().is_none() && execution.task.is_none() {
+            let Some((end, _)) = &execution.history.ended else { return };
+            // A caller may have given up.
+            let waiters = self.waiters.remove(&name).into_iter().flatten();
+            return waiters.for_each(|waiter| drop(waiter.send(end.clone())));
+        }
+        self.by_name.insert(name, execution);
+    }
+
+    /// The execution's changes are in this round.
+    pub(super) fn written(&mut self, execution: &mut Execution, round: u64) {
+        execution.written(round);
+        self.unsettled.insert((round, execution.name.clone()));
+    }
+
+    /// Drops the workflows of an entity that this round erases.
+    pub(crate) fn erase(&mut self, entity: &str, round: u64) {
+        self.by_name.retain(|name, _| name.entity() != entity);
+        self.erased.push((entity.to_owned(), round));
+    }
+
+    pub(super) fn is_erased(&self, name: &WorkflowName) -> bool {
+        self.erased.iter().any(|(entity, _)| entity == name.entity())
+    }
+
+    /// Ends the waits for workflows whose erasure is committed. Their callers then find nothing.
+    pub(super) fn settle_erasures(&mut self, is_settled: impl Fn(u64) -> bool) {
+        for (entity, _) in self.erased.extract_if(.., |(_, round)| is_settled(*round)) {
+            self.waiters.retain(|name, _| name.entity() != entity);
+        }
+    }
+
+    pub(super) fn forget_gone_waiters(&mut self) {
+        self.waiters.retain(|_, waiters| {
+            waiters.retain(|waiter| !waiter.is_closed());
+            !waiters.is_empty()
+        });
+    }
+}

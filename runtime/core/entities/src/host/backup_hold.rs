@@ -1,0 +1,154 @@
+//! The steps of a shard's owner in a consistent cut. `backup::cut` says why they are enough.
+
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::ResponseFuture;
+use synod_cluster::StateMachine;
+use synod_cluster::backup_parts::exports::Exports;
+use synod_cluster::node::{BackupPart, Node};
+use synod_cluster::replicated::{Audience, Execute, LeaderRequest, Proof, pack};
+use synod_protocols::shard::{Ended, OwnerEpoch};
+use tokio::time::sleep;
+
+use crate::host::region::{Region, RegionHandler};
+use crate::messages::backup::{CutStep, MarkCut, SALVAGE_SLOTS, TakeCutStep};
+use crate::operations::backup::export::{export, losses};
+use crate::persistence::change::ShardCommand;
+use crate::persistence::salvage::ShardSalvage;
+
+impl RegionHandler<TakeCutStep> for Region {
+    type Result = ResponseFuture<bool>;
+
+    fn handle(&mut self, TakeCutStep { id, step }: TakeCutStep) -> Self::Result {
+        let is_done = match (step, self.owner.tenure()) {
+            (CutStep::Prepare, Some(tenure)) => return self.prepare(tenure),
+            (CutStep::Hold { lease_ms }, Some(_)) => {
+                self.release_after(id, lease_ms);
+                self.outbox.holds.insert(id)
+            }
+            (CutStep::Pause { lease_ms }, Some(_)) => {
+                // Earlier changes go on, so overlapping pauses do not add up for a writer.
+                self.backlog.open_from = self.owner.begin_round();
+                self.backlog.pauses.push((id, self.backlog.open_from));
+                self.release_after(id, lease_ms);
+                true
+            }
+            (CutStep::Freeze { slot }, Some(tenure)) if self.backlog.pauses.iter().any(|it| it.0 == id) => {
+                let is_frozen = self.freeze(id, slot);
+                self.release(id);
+                if is_frozen {
+                    return self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Round));
+                }
+                false
+            }
+            (CutStep::Freeze { slot }, Some(_)) => self.outbox.holds.contains(&id) && self.freeze(id, slot),
+            (CutStep::Release, tenure) => match tenure.filter(|_| self.outbox.holds.contains(&id)) {
+                Some(tenure) => {
+                    self.release(id);
+                    return self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Round));
+                }
+                None => {
+                    self.release(id);
+                    false
+                }
+            },
+            (
+                CutStep::Prepare | CutStep::Hold { .. } | CutStep::Pause { .. } | CutStep::Freeze { .. },
+                None,
+            ) => {
+                // Wakes a group that sleeps.
+                self.host_elsewhere();
+                false
+            }
+        };
+        Box::pin(ready(is_done))
+    }
+}
+
+impl RegionHandler<MarkCut> for Region {
+    type Result = ResponseFuture<Option<u64>>;
+
+    fn handle(&mut self, MarkCut { id }: MarkCut) -> Self::Result {
+        let Some(tenure) = self.owner.tenure() else { return Box::pin(ready(None)) };
+        let applied = self.journal.replica().shared.state().application.applied.0;
+        match id {
+            Some(id) if self.backlog.pauses.iter().any(|it| it.0 == id) => self.release(id),
+            // After a hold, the release is the proof.
+            Some(id) => return Box::pin(ready(self.outbox.holds.contains(&id).then_some(applied))),
+            None => {}
+        }
+        let has_lasted = self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Round));
+        Box::pin(async move { has_lasted.await.then_some(applied) })
+    }
+}
+
+impl Region {
+    /// Whether the cluster is closed for writes. If so, [`Region::resume_if_opened`] goes on later.
+    pub(super) fn waits_for_opening(&mut self) -> bool {
+        let is_closed = self.host.system.is_closed_for_writes();
+        self.backlog.awaits_opening |= is_closed;
+        is_closed
+    }
+
+    pub(super) fn resume_if_opened(&mut self) {
+        if self.host.system.is_closed_for_writes() || !std::mem::take(&mut self.backlog.awaits_opening) {
+            return;
+        }
+        if std::mem::take(&mut self.backlog.has_deferred) { self.ended(Ended::Write) } else { self.observe() }
+    }
+
+    /// Reminders are due by the log's time, which the journal learns from entries. A round of no tenure has no other effect.
+    ///
+    /// In a closed cluster it follows the last round, so that the copy has all that the shard will ever acknowledge.
+    fn prepare(&self, tenure: OwnerEpoch) -> ResponseFuture<bool> {
+        if self.journal.inspect(|journal| journal.wake()).is_none()
+            && !self.host.system.is_closed_for_writes()
+        {
+            return Box::pin(ready(true));
+        }
+        let command = ShardCommand::Write { tenure: 0, round: 0, changes: Vec::new() };
+        let payload = pack(&command).expect("numbers can be encoded");
+        self.confirm(tenure, LeaderRequest::Execute(Execute { session: None, payload }))
+    }
+
+    fn freeze(&self, id: u64, slot: u64) -> bool {
+        let Some(exports) = Node::around(&self.host.system).and_then(|node| node.service::<Exports>()) else {
+            return false;
+        };
+        let salvage = (slot >= SALVAGE_SLOTS).then(Arc::<ShardSalvage>::default);
+        if let Some(salvage) = salvage.clone() {
+            let shard = self.host.placements.pool.label(&format!("shard {}", self.settings.shard));
+            let list = BackupPart::new("", losses(salvage, shard));
+            exports.insert(id, slot.saturating_add(SALVAGE_SLOTS), vec![list]);
+        }
+        let data = export(&self.journal, self.host.pages.clone(), salvage);
+        exports.insert(id, slot, vec![BackupPart::new("", data)]);
+        true
+    }
+
+    fn release_after(&self, id: u64, lease_ms: u64) {
+        self.spawn(sleep(Duration::from_millis(lease_ms)), move |region, ()| region.release(id));
+    }
+
+    fn release(&mut self, id: u64) {
+        self.backlog.pauses.retain(|(cut, _)| *cut != id);
+        if std::mem::take(&mut self.backlog.has_deferred) {
+            // The owner asks for the round again.
+            self.ended(Ended::Write);
+        }
+        if self.outbox.holds.remove(&id) {
+            self.go_on(Vec::new());
+        }
+    }
+
+    /// Whether the group answers a request that only its leader can, and the tenure lasts afterwards.
+    pub(crate) fn confirm(&self, tenure: OwnerEpoch, request: LeaderRequest) -> ResponseFuture<bool> {
+        let journal = self.journal.clone();
+        Box::pin(async move {
+            journal.replica().answer(Audience::Members, request).await.is_ok()
+                && journal.inspect(|journal| journal.succession().tenure()) == tenure
+        })
+    }
+}

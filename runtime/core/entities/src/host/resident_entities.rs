@@ -1,0 +1,153 @@
+//! The entities of a shard that are awake. When there are too many, or nobody needs them, the longest idle ones go to sleep.
+
+use std::collections::{HashMap, VecDeque};
+use std::time::Duration;
+
+use synod_actors::entity_name::EntityName;
+use synod_protocols::Timestamp;
+
+use crate::host::saving::Saving;
+use crate::model::kinds::registry::ErasedEntity;
+
+/// About how much memory an awake entity takes beside its name and its state.
+const RESIDENT_BYTES: usize = 320;
+
+/// An entity that is awake.
+pub(crate) struct Resident {
+    pub(crate) name: EntityName,
+    pub(crate) entity: Box<dyn ErasedEntity>,
+    /// The last round that changed it; zero for none in this tenure.
+    pub(crate) changed: u64,
+    pub(crate) saving: Saving,
+    /// Its part of [`Residents::bytes`].
+    bytes: u32,
+    used: Timestamp,
+    /// Tells it from an earlier one of the same name.
+    number: u64,
+}
+
+/// All that are awake.
+#[derive(Default)]
+pub(crate) struct Residents {
+    by_name: HashMap<EntityName, Resident>,
+    /// Each with the time at which it was used when it was last looked at: the longest idle ones come first.
+    queue: VecDeque<IdleQueueEntry>,
+    /// How many there were so far.
+    count: u64,
+    bytes: usize,
+}
+
+/// A resident's place in the queue.
+struct IdleQueueEntry {
+    name: EntityName,
+    seen: Timestamp,
+    number: u64,
+}
+
+impl Resident {
+    pub(crate) fn new(
+        name: EntityName,
+        entity: Box<dyn ErasedEntity>,
+        saving: Saving,
+        now: Timestamp,
+    ) -> Self {
+        Self { name, entity, changed: 0, saving, bytes: 0, used: now, number: 0 }
+    }
+
+    /// Estimates its memory anew, and corrects the sum. A state counts twice its encoded size.
+    fn measure(&mut self, sum: &mut usize) {
+        *sum -= self.bytes as usize;
+        self.bytes = u32::try_from(RESIDENT_BYTES + self.name.len() + 2 * self.saving.state_bytes())
+            .unwrap_or(u32::MAX);
+        *sum += self.bytes as usize;
+    }
+}
+
+impl Residents {
+    pub(crate) fn find(&mut self, name: &str, now: Timestamp) -> Option<&mut Resident> {
+        let resident = self.by_name.get_mut(name)?;
+        resident.used = resident.used.max(now);
+        Some(resident)
+    }
+
+    /// This round changes the entity, if it is awake.
+    pub(crate) fn note_change(&mut self, name: &str, round: u64, now: Timestamp) {
+        if let Some(resident) = self.by_name.get_mut(name) {
+            (resident.changed, resident.used) = (round, resident.used.max(now));
+            resident.measure(&mut self.bytes);
+        }
+    }
+
+    /// About how much memory they take.
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn contains(&self, name: &str) -> bool {
+        self.by_name.contains_key(name)
+    }
+
+    pub(crate) fn add(
+        &mut self,
+        name: EntityName,
+        entity: Box<dyn ErasedEntity>,
+        saving: Saving,
+        now: Timestamp,
+    ) {
+        self.count += 1;
+        let mut resident =
+            Resident { number: self.count, ..Resident::new(name.clone(), entity, saving, now) };
+        resident.measure(&mut self.bytes);
+        if let Some(replaced) = self.by_name.insert(name.clone(), resident) {
+            self.bytes -= replaced.bytes as usize;
+            // It keeps the place in the queue.
+            self.by_name.get_mut(&*name).expect("it was just added").number = replaced.number;
+        } else {
+            self.queue.push_back(IdleQueueEntry { name, seen: now, number: self.count });
+        }
+    }
+
+    /// Forgets one; it is made anew when it is needed.
+    pub(crate) fn remove(&mut self, name: &str) {
+        self.bytes -= self.by_name.remove(name).map_or(0, |resident| resident.bytes as usize);
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.by_name.len()
+    }
+
+    pub(crate) fn clear(&mut self) {
+        *self = Self::default();
+    }
+
+    /// Lets entities sleep that nobody has used for `idle`, and the longest idle ones until there are `most` with `bytes_max`. Looks at some only, so that this never
+    /// takes long. `is_settled` says whether a round stands in the log: an entity with later changes has to stay.
+    pub(crate) fn sweep(
+        &mut self,
+        now: Timestamp,
+        idle: Duration,
+        (most, bytes_max): (usize, usize),
+        is_settled: impl Fn(u64) -> bool,
+    ) {
+        // More than a bundle can wake up.
+        const SWEEP_STEPS_MAX: usize = 4_096;
+        for _ in 0..SWEEP_STEPS_MAX.min(self.queue.len()) {
+            let is_due = |place: &IdleQueueEntry| now.since(place.seen) >= idle;
+            if self.by_name.len() <= most
+                && self.bytes <= bytes_max
+                && !self.queue.front().is_some_and(is_due)
+            {
+                return;
+            }
+            let Some(place) = self.queue.pop_front() else { return };
+            let found = self.by_name.get(&place.name).filter(|resident| resident.number == place.number);
+            let Some(resident) = found else { continue };
+            if resident.used > place.seen || !is_settled(resident.changed) {
+                // One that was not used and has to stay is looked at again in its turn.
+                self.queue.push_back(IdleQueueEntry { seen: resident.used, ..place });
+            } else {
+                self.remove(&place.name);
+            }
+        }
+    }
+}

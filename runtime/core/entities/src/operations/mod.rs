@@ -1,0 +1,8 @@
+//! What an operator does with entities: inspect, back up, export, import, divide, recover and erase them.
+
+pub(crate) mod admin;
+pub(crate) mod backup;
+pub(crate) mod division;
+pub(crate) mod erasure;
+pub(crate) mod import;
+pub(crate) mod recovery;

@@ -1,4 +1,0 @@
-//! The messages of a lookup, and the search for a node by its number.
-
-pub(crate) mod messages;
-pub(crate) mod node_search;

@@ -1,0 +1,11 @@
+//! The one driver of all protocols: it feeds machines their inputs and carries out their effects.
+//!
+//! `Driver` is the only actor that drives protocols, with the only `match` over effects. One driver hosts all machines of a
+//! protocol, or several share them. Each turn takes everything that arrived, steps the machines concerned, sends one frame
+//! per peer and makes one write to the log; what has to wait for that write waits in the machine's [`synod_protocols::interpreter`]. Group commit follows:
+//! while one write is being made durable, the next one gathers.
+//!
+//! An application's own protocol is one `impl Protocol`: [`Node::host`](crate::Node::host) gives it disk, links and metrics, and a [`Host`] is
+//! needed only when it applies entries to something.
+
+pub use synod_cluster::driver::{CommandError, CreateError, Effected, Frozen, Host, PlainHost, Thaw, Thawed};

@@ -1,0 +1,19 @@
+//! A node as a whole: its configuration, its life and its end.
+//!
+//! What a node does stands in the services it runs ([`crate::services`]).
+
+pub use crate::backup::offline::{MapFate, MapRemains, Remains, RestoreOptions};
+pub use crate::extensions::{NodeOperations, StoppedNode, TlsFiles};
+pub use crate::start::{
+    LinkThread, Migration, NodeBuilder, RestingBackup, RestingFault, Restored, StartError,
+};
+pub use synod_cluster::ServiceError;
+pub use synod_cluster::groups::{GroupError, Groups, Listed};
+pub use synod_cluster::kv::GROUP_KEYS;
+pub use synod_cluster::node::{
+    BackupAccess, BackupError, BackupPart, ConfigError, CopySet, CopyState, Drain, Founders, HttpConfig, KV,
+    KeysError, KvConfig, LinkConfig, Machine, Node, NodeConfig, NodeFailure, Override, Problem, ProblemKind,
+    Profile, RaftConfig, RedisConfig, Service, Serving, TlsConfig, TrialCopy,
+};
+pub use synod_cluster::replicated::Group;
+pub use synod_storage::LogOptions;
