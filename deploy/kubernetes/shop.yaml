@@ -6,7 +6,7 @@
 #
 # The cluster takes no backups until the secret shop-backup names a place for them.
 #
-# docs/operations/kubernetes.md has the further steps. `python3 .ci/kube_check.py --write` generates this file from
+# docs/operations/kubernetes.md has the further steps. `python3 .ci/checks/helm_chart.py --write` generates this file from
 # deploy/helm/examples/shop.yaml.
 ---
 apiVersion: networking.k8s.io/v1

@@ -1,6 +1,6 @@
 //! A kind that an earlier release stored needs `strict` once, if it could have relied on the lax rules.
 //!
-//! The tests imitate such a release by deleting what it does not write. `.ci/stored_entities` has real data.
+//! The tests imitate such a release by deleting what it does not write. `.ci/upgrades/stored_entities.py` has real data.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;

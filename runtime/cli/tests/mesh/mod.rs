@@ -1,4 +1,4 @@
-//! The service mesh on real processes. `.ci/mesh_check.py` adds socket.io, gRPC and renewals under load.
+//! The service mesh on real processes. `.ci/clients/mesh_clients.py` adds socket.io, gRPC and renewals under load.
 
 mod callers;
 mod changes;

@@ -1,4 +1,4 @@
-//! Consul's routes and `/http_sd` at a real node. `.ci/consul` runs real clients.
+//! Consul's routes and `/http_sd` at a real node. `.ci/clients/consul_clients.py` runs real clients.
 
 mod bad_input;
 mod blocking;

@@ -1,4 +1,4 @@
-//! Gives schemas the shapes that generators of clients can translate. `.ci/openapi.py` runs two of them.
+//! Gives schemas the shapes that generators of clients can translate. `.ci/clients/openapi_clients.py` runs two of them.
 
 use serde_json::{Map, Value, json};
 

@@ -1,4 +1,4 @@
-//! Handlers that take 5 ms, so that 200 requests a second are too many. `.ci/overload_measure.py` sends the load.
+//! Handlers that take 5 ms, so that 200 requests a second are too many. `tools/bench/overload.py` sends the load.
 
 use std::time::Duration;
 

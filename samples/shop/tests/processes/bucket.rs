@@ -1,4 +1,4 @@
-//! An upload to a store that fails at the end. `.ci/s3_check.py` has the tests with a real one.
+//! An upload to a store that fails at the end. `.ci/checks/s3_backups.py` has the tests with a real one.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};

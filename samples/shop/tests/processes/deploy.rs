@@ -1,4 +1,4 @@
-//! The command `deploy`, and the HTTP API of the cluster for development. `.ci/shop_deploy.py` deploys to several machines.
+//! The command `deploy`, and the HTTP API of the cluster for development. `.ci/checks/shop_deploy.py` deploys to several machines.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -1,4 +1,4 @@
-//! A document with each form of enum, from which `.ci/openapi.py` generates clients.
+//! A document with each form of enum, from which `.ci/clients/openapi_clients.py` generates clients.
 
 use std::collections::BTreeMap;
 
