@@ -26,7 +26,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 ROOT = Path(__file__).resolve().parents[2]
-STEPS = " ".join(re.findall(r"(?m)^readonly \w+=\((.*)\)", (ROOT / ".ci/run").read_text())).split()
+STEPS = " ".join(re.findall(r"(?m)^readonly \w+=\(([^)]*)\)", (ROOT / ".ci/run").read_text())).split()
 
 
 class Binary(NamedTuple):
