@@ -4,8 +4,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde_json::Value;
-use ureq::Agent;
 use ureq::http::StatusCode;
+
+use crate::cli::connection::local_agent;
 
 /// A node that catches up answers after about a second.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -43,9 +44,7 @@ pub(crate) fn waived_changes(address: SocketAddr) -> Vec<String> {
 
 /// A body that is not JSON gives null.
 fn get(address: SocketAddr, path: &str) -> Option<(StatusCode, Value)> {
-    let config = Agent::config_builder().proxy(None).http_status_as_error(false);
-    let agent = config.timeout_global(Some(ANSWER_TIMEOUT)).build().new_agent();
-    let mut answer = agent.get(format!("http://{address}/{path}")).call().ok()?;
+    let mut answer = local_agent(ANSWER_TIMEOUT).get(format!("http://{address}/{path}")).call().ok()?;
     let body = serde_json::from_reader(answer.body_mut().as_reader()).unwrap_or_default();
     Some((answer.status(), body))
 }
