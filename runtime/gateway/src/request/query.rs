@@ -29,8 +29,7 @@ impl<'a> Query<'a> {
     /// The request's query, if it has no parameters but these.
     pub(crate) fn of(request: &'a HttpRequest, known: &[&str]) -> Result<Self, Fault> {
         let mut parameters = BTreeMap::new();
-        for part in request.query_string().split('&').filter(|part| !part.is_empty()) {
-            let (name, value) = part.split_once('=').unwrap_or((part, ""));
+        for (name, value) in encoded_pairs(request) {
             if !known.contains(&name) {
                 let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
                 return Err(Fault::Malformed(format!(
@@ -46,8 +45,7 @@ impl<'a> Query<'a> {
 
     /// One parameter of a query whose others the handler reads itself.
     pub(crate) fn only(request: &'a HttpRequest, name: &str) -> Self {
-        let pairs = request.query_string().split('&').map(|part| part.split_once('=').unwrap_or((part, "")));
-        Self { parameters: pairs.filter(|(other, _)| *other == name).collect_map() }
+        Self { parameters: encoded_pairs(request).filter(|(other, _)| *other == name).collect_map() }
     }
 
     /// Whether the query has the parameter.
@@ -191,6 +189,12 @@ pub(crate) fn refuse_idempotency_key(request: &HttpRequest) -> Result<(), Fault>
         ));
     }
     Ok(())
+}
+
+/// The query's names and values, not yet decoded. `form_urlencoded` would replace bad UTF-8, which a key must not have and `expect` may have.
+fn encoded_pairs(request: &HttpRequest) -> impl Iterator<Item = (&str, &str)> {
+    let parts = request.query_string().split('&').filter(|part| !part.is_empty());
+    parts.map(|part| part.split_once('=').unwrap_or((part, "")))
 }
 
 fn spaced(value: &str) -> Cow<'_, str> {

@@ -13,9 +13,10 @@ pub(crate) fn log_change(request: &HttpRequest, stage: &str) {
 
 /// It lacks the `subject`, which is often a user's mail address.
 fn logged_url(request: &HttpRequest) -> String {
-    let kept: Vec<&str> =
-        request.query_string().split('&').filter(|it| !it.starts_with("subject=")).collect();
-    format!("{}?{}", request.path(), kept.join("&"))
+    let kept =
+        form_urlencoded::parse(request.query_string().as_bytes()).filter(|(name, _)| name != "subject");
+    let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(kept).finish();
+    format!("{}?{query}", request.path())
 }
 
 #[cfg(test)]

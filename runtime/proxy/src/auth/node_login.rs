@@ -55,10 +55,9 @@ impl NodeLogin {
     pub(super) fn check_trial_secret(&self, head: &Parts) -> Result<(), ProxyError> {
         let of_page = head.headers.get(REFERER).and_then(|it| Some(it.to_str().ok()?.split_once('?')?.1));
         let has_secret = |query: &str| {
-            query
-                .split('&')
-                .find_map(|it| it.strip_prefix("trial="))
-                .is_some_and(|it| Some(token_hash(it)) == self.trial_secret)
+            form_urlencoded::parse(query.as_bytes())
+                .find(|(name, _)| name == "trial")
+                .is_some_and(|(_, secret)| Some(token_hash(&secret)) == self.trial_secret)
         };
         if head.uri.query().is_some_and(has_secret) || of_page.is_some_and(has_secret) {
             return Ok(());

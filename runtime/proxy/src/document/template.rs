@@ -291,6 +291,7 @@ impl Variable {
 const MISSING: &str = "is missing in the request";
 const NO_TEXT: &str = "is not UTF-8";
 
+/// Refuses a value that is not UTF-8. `form_urlencoded` would replace its bytes, so two values could name one entity.
 fn query_value<'a>(query: &'a str, key: &str) -> Result<Cow<'a, str>, &'static str> {
     let pairs = query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     let (_, value) = only(pairs.filter(|(name, _)| percent_decode_str(name).eq(key.bytes())))?;

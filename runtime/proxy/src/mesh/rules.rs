@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use hyper::{HeaderMap, Method};
-use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 use synod_discovery::config::{Document, DocumentFormat};
 use toml::Spanned;
@@ -170,12 +169,13 @@ impl MeshRule {
 
 /// Whether a header or the query may make the program use another method or path than the request has.
 pub(crate) fn has_override(headers: &HeaderMap, query: &str) -> bool {
-    let is_method = |pair: &str| {
-        let key = percent_decode_str(pair.split('=').next().unwrap_or_default()).decode_utf8_lossy();
+    let is_method = |key: &str| {
         // PHP drops leading spaces and reads a dot as `_`, and other parsers read `_method[]`.
         is_alike("_method", key.trim_start_matches([' ', '+']).split(['[', '\0']).next().unwrap_or_default())
     };
-    headers.keys().any(|name| is_override(name.as_str())) || query.split_terminator(['&', ';']).any(is_method)
+    // Some parsers also separate parameters by `;`.
+    let mut pairs = query.split(';').flat_map(|part| form_urlencoded::parse(part.as_bytes()));
+    headers.keys().any(|name| is_override(name.as_str())) || pairs.any(|(key, _)| is_method(&key))
 }
 
 pub(crate) fn is_override(header: &str) -> bool {

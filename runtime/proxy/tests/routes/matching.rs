@@ -122,6 +122,7 @@ fn values_of_a_request_stay_data_in_paths_and_headers() {
             ("/d", "400 bad_path not_executed"),
             ("/q", "400 bad_value not_executed"),
             ("/q?name=a&n%61me=b", "400 bad_value not_executed"),
+            ("/q?name=%FF", "400 bad_value not_executed"),
             ("/p/a%0D%0Ax-admin:1", "400 bad_value not_executed"),
             ("/p/admin%20", "400 bad_value not_executed"),
             ("/p/%FF", "400 bad_value not_executed"),

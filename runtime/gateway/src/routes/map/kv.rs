@@ -105,7 +105,7 @@ pub(crate) async fn range_or_watch(
     request: HttpRequest,
     state: Data<GatewayState>,
 ) -> Result<HttpResponse, Fault> {
-    if request.query_string().split('&').any(|part| part.split('=').next() == Some("watch")) {
+    if Query::only(&request, "watch").has("watch") {
         return watch::watch(&request, &state).await;
     }
     let query = Query::of(&request, RANGE)?;
