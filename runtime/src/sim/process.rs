@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use synod_actors::overload::ThreadTurn;
-use synod_wire::scope::replace_thread_turn;
 use tokio::task::{AbortHandle, LocalSet};
 use tokio::time::{Sleep, sleep};
 
@@ -113,9 +112,9 @@ impl Future for PausableTasks {
             ready!(busy.as_mut().poll(context));
             self.busy = None;
         }
-        let outer = replace_thread_turn(Some(self.turn.clone()));
+        let outer = ThreadTurn::replace_current(self.turn.clone());
         let polled = Pin::new(&mut self.local).poll(context);
-        replace_thread_turn(outer);
+        ThreadTurn::replace_current(outer);
         // Tokio's timers count whole milliseconds, so the rest stays a debt.
         let debt = self.turn.debt.get();
         let due = Duration::new(debt.as_secs(), debt.subsec_millis() * 1_000_000);

@@ -15,6 +15,7 @@
 #![allow(missing_docs)]
 
 pub mod actor;
+pub mod actor_instances;
 pub mod boxed_join;
 pub mod cache;
 pub mod entity_name;

@@ -2,6 +2,7 @@
 //!
 //! It sees a wait only in the task of its actor or loader. Other tasks and other nodes are not part of it.
 
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::iter::successors;
@@ -9,7 +10,13 @@ use std::pin::pin;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use synod_wire::scope::{AnyWaiter, has_spare, replace_waiter, waiter};
+
+use crate::actor_instances::has_spare;
+
+thread_local! {
+    /// The actor or load that this thread polls.
+    static CURRENT: RefCell<Option<Arc<Waiter>>> = const { RefCell::new(None) };
+}
 
 /// Maximum number of waits that are recorded for one waiter, and of waiters that a search visits.
 const WAITS_MAX: usize = 256;
@@ -41,7 +48,7 @@ pub struct RecordedWait {
 pub struct EntityWaiters(Mutex<HashMap<Arc<str>, Weak<Waiter>>>);
 
 /// Restores the thread's previous waiter.
-pub(crate) struct WaiterGuard(Option<AnyWaiter>);
+pub(crate) struct WaiterGuard(Option<Arc<Waiter>>);
 
 /// A loader would wait for its own result.
 #[derive(Debug, thiserror::Error)]
@@ -78,12 +85,13 @@ impl Waiter {
     /// The waiter whose code this thread runs. An actor counts only during an `async fn`, which holds its spare.
     #[inline]
     pub(crate) fn current() -> Option<Arc<Self>> {
-        waiter()?.downcast::<Self>().ok().filter(|it| it.actor.is_none() || !has_spare())
+        let current = CURRENT.try_with(|current| current.borrow().clone()).ok()?;
+        current.filter(|it| it.actor.is_none() || !has_spare())
     }
 
     /// Makes it the thread's waiter. Do not hold the guard across an `await`.
     pub(crate) fn enter(self: Arc<Self>) -> WaiterGuard {
-        WaiterGuard(replace_waiter(Some(self)))
+        WaiterGuard(CURRENT.replace(Some(self)))
     }
 
     /// Counts the waits of `work` as those of this waiter.
@@ -199,7 +207,7 @@ impl EntityWaiters {
 
 impl Drop for WaiterGuard {
     fn drop(&mut self) {
-        replace_waiter(self.0.take());
+        CURRENT.replace(self.0.take());
     }
 }
 

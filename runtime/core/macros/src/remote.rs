@@ -62,10 +62,10 @@ fn implement(input: &DeriveInput, constants: Option<TokenStream>) -> syn::Result
     let supervised = quote! {
         impl #implementation #synod::internal::actix::Supervised for #ident #types #conditions {
             fn restarting(&mut self, context: &mut #synod::internal::actix::Context<Self>) {
-                if let ::std::option::Option::Some(successor) = #synod::internal::wire::scope::take_successor::<Self>() {
+                if let ::std::option::Option::Some(successor) = #synod::internal::actors::actor_instances::take_successor::<Self>() {
                     *self = successor;
                 } else if let ::std::option::Option::Some(hook) =
-                    #synod::internal::wire::scope::take_successor::<fn(&mut Self, &mut #synod::internal::actix::Context<Self>)>()
+                    #synod::internal::actors::actor_instances::take_successor::<fn(&mut Self, &mut #synod::internal::actix::Context<Self>)>()
                 {
                     hook(self, context);
                 }

@@ -1,9 +1,13 @@
 //! The identity of a sampled span, which travels with messages and HTTP requests (W3C Trace Context, §3.2).
 
+use std::cell::Cell;
 use std::fmt;
 use std::num::NonZeroU64;
 
-use synod_wire::scope;
+thread_local! {
+    /// The sampled span that this thread is in.
+    static CURRENT: Cell<Option<TraceContext>> = const { Cell::new(None) };
+}
 
 /// The length of a `traceparent` of version 00.
 const HEADER_BYTES: usize = 55;
@@ -22,13 +26,13 @@ impl TraceContext {
     #[inline]
     #[must_use]
     pub fn current() -> Option<Self> {
-        scope::trace().map(|(trace, span)| Self { trace, span })
+        CURRENT.get()
     }
 
     /// Sets the context of this thread, and gives the previous one. An exporter calls it when a span is entered or left.
     #[doc(hidden)]
     pub fn replace_current(context: Option<Self>) -> Option<Self> {
-        scope::replace_trace(context.map(|it| (it.trace, it.span))).map(|(trace, span)| Self { trace, span })
+        CURRENT.replace(context)
     }
 
     /// `None` if one of the ids is zero.

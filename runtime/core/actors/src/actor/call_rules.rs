@@ -2,7 +2,7 @@
 //!
 //! The host has the types and sees the changes. So it converts the JSON, and refuses a read that would write.
 
-use std::any::Any;
+use std::cell::RefCell;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -10,7 +10,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_wire::error::{AskError, Cause};
-use synod_wire::scope::with_rules_slot;
 use synod_wire::{
     AnswerType, FieldError, JsonCodec, JsonForm, LostArgument, MessageSource, Rewriter, check_parameters,
     decode, encode_body,
@@ -19,6 +18,11 @@ use synod_wire::{
 use crate::actor::remote_message::RemoteMessage;
 use crate::actor::share_counter::CallerShare;
 use crate::overload::{PossibleEffect, RequestMark};
+
+thread_local! {
+    /// The rules of the request that this thread polls.
+    static RULES: RefCell<Option<Box<RequestState>>> = const { RefCell::new(None) };
+}
 
 /// No MessagePack begins with it. It marks a refusal among answers, and a [`RuledCall`] among the messages to an actor.
 const MARK: &[u8] = &[0xC1];
@@ -89,10 +93,10 @@ pub struct RuledMessage {
 type RequestState = (CallRules, Option<CallRefusal>, Option<CallerShare>);
 
 /// Exchanges the thread's state with its own when it is made, and again when it is dropped.
-struct RulesGuard<'a>(&'a mut Option<Box<dyn Any + Send>>);
+struct RulesGuard<'a>(&'a mut Option<Box<RequestState>>);
 
 /// Restores the thread's state after [`CallEffect::enter`].
-pub struct EffectGuard(Option<Box<dyn Any + Send>>);
+pub struct EffectGuard(Option<Box<RequestState>>);
 
 impl CallRules {
     /// Those of the operator's port. It shares idempotency keys with programs, so answers keep their stored form.
@@ -107,12 +111,12 @@ impl CallRules {
 
     /// Applies them to all calls that `work` awaits. Also gives the last refusal.
     pub async fn around<F: Future + Unpin>(self, mut work: F) -> (F::Output, Option<CallRefusal>) {
-        let mut state: Option<Box<dyn Any + Send>> = Some(Box::<RequestState>::new((self, None, None)));
+        let mut state: Option<Box<RequestState>> = Some(Box::new((self, None, None)));
         let polled = poll_fn(|task| {
             let _guard = RulesGuard::enter(&mut state);
             Pin::new(&mut work).poll(task)
         });
-        (polled.await, state.and_then(|it| it.downcast::<RequestState>().ok()?.1))
+        (polled.await, state.and_then(|it| it.1))
     }
 
     /// Lets the rest of the work in [`CallRules::around`] only read.
@@ -208,7 +212,7 @@ impl CallEffect {
     /// The same, and counts those calls towards a caller's share.
     pub(crate) fn enter_with(self, share: Option<CallerShare>) -> EffectGuard {
         let state: RequestState = (CallRules { effect: self, ..CallRules::default() }, None, share);
-        EffectGuard(with_rules_slot(|slot| slot.replace(Box::new(state))))
+        EffectGuard(replace_state(Some(Box::new(state))))
     }
 }
 
@@ -297,14 +301,14 @@ impl RuledMessage {
 }
 
 impl<'a> RulesGuard<'a> {
-    fn enter(state: &'a mut Option<Box<dyn Any + Send>>) -> Self {
+    fn enter(state: &'a mut Option<Box<RequestState>>) -> Self {
         let mut guard = Self(state);
         guard.exchange();
         guard
     }
 
     fn exchange(&mut self) {
-        *self.0 = with_rules_slot(|slot| std::mem::replace(slot, self.0.take()));
+        *self.0 = replace_state(self.0.take());
     }
 }
 
@@ -316,10 +320,14 @@ impl Drop for RulesGuard<'_> {
 
 impl Drop for EffectGuard {
     fn drop(&mut self) {
-        with_rules_slot(|slot| std::mem::replace(slot, self.0.take()));
+        replace_state(self.0.take());
     }
 }
 
 fn with_state<T>(access: impl FnOnce(&mut RequestState) -> T) -> Option<T> {
-    with_rules_slot(|slot| slot.as_mut()?.downcast_mut::<RequestState>().map(access))
+    RULES.try_with(|rules| rules.try_borrow_mut().ok()?.as_deref_mut().map(access)).ok()?
+}
+
+fn replace_state(state: Option<Box<RequestState>>) -> Option<Box<RequestState>> {
+    RULES.try_with(|rules| std::mem::replace(&mut *rules.try_borrow_mut().ok()?, state)).ok()?
 }

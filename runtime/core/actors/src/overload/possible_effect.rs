@@ -2,12 +2,17 @@
 //!
 //! A call counts from its start. Only an answer that proves that it changed nothing takes it back.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use synod_wire::error::Outcome;
-use synod_wire::scope::count_write;
 
 use crate::overload::request_mark::RequestMark;
+
+thread_local! {
+    /// The number of calls that this thread has begun.
+    static BEGUN: Cell<u64> = const { Cell::new(0) };
+}
 
 /// One call that may change something. If you drop it, its request has had an effect.
 #[derive(Debug)]
@@ -20,8 +25,15 @@ impl PossibleEffect {
     /// Counts a call of the request that this thread polls.
     #[inline]
     pub fn begin() -> Self {
-        count_write();
+        BEGUN.set(BEGUN.get() + 1);
         Self(RequestMark::current().inspect(|request| request.add_effect()))
+    }
+
+    /// The number of such calls that this thread has begun. It shows whether a handler has told or published.
+    #[inline]
+    #[must_use]
+    pub fn begun_on_thread() -> u64 {
+        BEGUN.get()
     }
 
     /// The call has changed nothing, and never will.

@@ -2,13 +2,17 @@
 //!
 //! A request that has made any other call is never refused, because that would stop it halfway.
 
+use std::cell::RefCell;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 
-use synod_wire::scope::{AnyRequest, replace_request, request};
+thread_local! {
+    /// The mark of the request that this thread polls.
+    static CURRENT: RefCell<Option<Arc<RequestMark>>> = const { RefCell::new(None) };
+}
 
 /// What a request and the queues of its calls know of each other.
 #[derive(Debug, Default)]
@@ -36,14 +40,14 @@ pub struct FirstCall {
 }
 
 /// Restores the thread's previous request.
-pub struct RequestGuard(Option<AnyRequest>);
+pub struct RequestGuard(Option<Arc<RequestMark>>);
 
 impl RequestMark {
     /// Counts the calls that `work` makes. Also returns what became of them.
     pub async fn around<F: Future + Unpin>(mut work: F) -> (F::Output, Arc<Self>) {
         let mark = Arc::new(Self::default());
         let output = poll_fn(|task| {
-            let _guard = RequestGuard(replace_request(Some(mark.clone())));
+            let _guard = RequestGuard(CURRENT.replace(Some(mark.clone())));
             Pin::new(&mut work).poll(task)
         });
         (output.await, mark)
@@ -53,7 +57,7 @@ impl RequestMark {
     #[must_use]
     #[inline]
     pub fn current() -> Option<Arc<Self>> {
-        request()?.downcast().ok()
+        CURRENT.try_with(|current| current.borrow().clone()).ok()?
     }
 
     /// Lets an overloaded part of the cluster refuse the request's first call.
@@ -113,7 +117,7 @@ impl RequestMark {
     /// Makes the next call of this thread refusable, because it passes on a first call from another node.
     pub fn enter_relayed() -> RequestGuard {
         let mark = Arc::new(Self { allows_refusal: true.into(), ..Self::default() });
-        RequestGuard(replace_request(Some(mark)))
+        RequestGuard(CURRENT.replace(Some(mark)))
     }
 
     /// The current request sends a message other than its first to the receiver with this hash.
@@ -176,6 +180,6 @@ impl FirstCall {
 
 impl Drop for RequestGuard {
     fn drop(&mut self) {
-        replace_request(self.0.take());
+        CURRENT.replace(self.0.take());
     }
 }

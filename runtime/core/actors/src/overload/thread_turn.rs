@@ -8,12 +8,16 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use synod_protocols::Timestamp;
-use synod_wire::scope::thread_turn;
 use tokio::sync::Mutex;
 use tokio::task::yield_now;
 
 use crate::env::{Clock, spawn_boxed};
 use crate::overload::cut_senders::CutSenders;
+
+thread_local! {
+    /// The account of this thread, or of the simulated process that it polls.
+    static CURRENT: RefCell<Rc<ThreadTurn>> = RefCell::default();
+}
 
 /// After handlers have run for so long, the thread looks at its timers and links.
 pub const TURN: Duration = Duration::from_millis(10);
@@ -41,7 +45,13 @@ pub struct WorkTimer {
 impl ThreadTurn {
     #[inline]
     pub fn current() -> Rc<Self> {
-        thread_turn()
+        // A thread that is ending gets an empty account.
+        CURRENT.try_with(|current| current.borrow().clone()).unwrap_or_default()
+    }
+
+    /// Sets the account of this thread, and gives the previous one. Each simulated process has its own.
+    pub fn replace_current(turn: Rc<Self>) -> Rc<Self> {
+        CURRENT.replace(turn)
     }
 
     /// How long handlers have run in this turn. Up to [`TURN`] of it may stem from earlier ones.

@@ -5,12 +5,12 @@ use std::time::UNIX_EPOCH;
 use bytes::Bytes;
 use synod_actors::actor::CallEffect;
 use synod_actors::entity_name::kind_of;
+use synod_actors::overload::PossibleEffect;
 use synod_protocols::shard::{Arrival, MessageId, Receipts};
 use synod_telemetry::{TraceContext, TraceSpan};
 use synod_wire::MessageSource;
 use synod_wire::error::{AskError, Cause};
 use synod_wire::json::untyped::json_of;
-use synod_wire::scope::writes_begun;
 
 use crate::features::shard_turn::{CallOrigin, CallOutcome, Changed, SideMessage, UndoneTurn, check_size};
 use crate::host::receipts::{is_keeping, refused};
@@ -235,7 +235,7 @@ impl Region {
     /// The answer to a call that has changed no entity. A tell or a publication of its handler still counts as an effect.
     pub(super) fn without_changes(&self, answer: CallResult) -> CallResult {
         let Some(writes_before) = self.bundle.writes_before else { return answer };
-        let has_written = writes_begun() != writes_before;
+        let has_written = PossibleEffect::begun_on_thread() != writes_before;
         match answer {
             CallResult::Success(value) if !has_written => CallResult::Unchanged(value),
             CallResult::Failure(error) if has_written => CallResult::Failure(AskError::unknown(error.cause)),

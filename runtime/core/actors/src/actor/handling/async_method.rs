@@ -12,10 +12,10 @@ use actix::{Actor, ActorFutureExt, AtomicResponse, Context, Message};
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use synod_wire::Wire;
-use synod_wire::scope::replace_spare;
 use tokio::task::coop::consume_budget;
 
 use super::handler_scope::HandlerScope;
+use crate::actor_instances::replace_spare;
 use crate::overload::RequestMark;
 
 /// The response that `#[actor]` writes for an `async fn`.

@@ -4,9 +4,9 @@
 
 use actix::dev::ContextFut;
 use actix::{ActorContext, ActorState, Context};
-use synod_wire::scope::with_successor;
 
 use crate::actor::interface::Remote;
+use crate::actor_instances::with_successor;
 
 /// Drops the actor's futures and calls the hook, unless the actor has stopped already.
 pub(super) fn call_stopped<A: Remote>(failed: &mut ContextFut<A, Context<A>>) {

@@ -17,7 +17,6 @@ use actix::dev::channel::channel;
 use actix::{ActorContext, ActorState, Addr, AsyncContext, Context, WeakAddr};
 use synod_protocols::prng::Prng;
 use synod_wire::error::Cause;
-use synod_wire::scope::{replace_spare, with_successor};
 use tokio::time::sleep;
 
 use super::child_shutdown::ChildShutdown;
@@ -32,6 +31,7 @@ use crate::actor::interface::Remote;
 use crate::actor::mailbox::signals::Leaving;
 use crate::actor::restarts::{History, Restarts, When};
 use crate::actor::terminated::Reason;
+use crate::actor_instances::{replace_spare, with_successor};
 use crate::overload::ThreadTurn;
 use crate::wait_graph::Waiter;
 

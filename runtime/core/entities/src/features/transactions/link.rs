@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use synod_actors::entity_name::kind_of;
+use synod_actors::overload::PossibleEffect;
 use synod_protocols::Timestamp;
 use synod_protocols::shard::MessageId;
 use synod_protocols::shard::transaction::{LinkPlace, LinkVote, LockClaim, is_expired, link_length};
 use synod_wire::error::Cause;
-use synod_wire::scope::writes_begun;
 
 use crate::features::idempotency::handling::IdempotencyKeys;
 use crate::features::shard_turn::ShardTurn;
@@ -215,9 +215,10 @@ impl ChainLink {
             debug_assert!(!turn.is_locked(&call.entity), "no handler sees the changes of an intent");
             let refused = |reply| LinkObstacle::Vote(LinkVote::Refused, reply);
             let turns_before = self.turns.len();
-            let writes_before = writes_begun();
+            let writes_before = PossibleEffect::begun_on_thread();
             let answer = turn.run_call(call, &mut self.turns);
-            self.chain.has_told |= writes_begun() != writes_before && turn.shard().system.may_write_level_5();
+            self.chain.has_told |=
+                PossibleEffect::begun_on_thread() != writes_before && turn.shard().system.may_write_level_5();
             if answer == Err(Unhandled::Paged) {
                 let own: u64 = calls.clone().filter(|it| it.1.entity == call.entity).map(|it| it.0).sum();
                 let needed = bit | (own & writers);

@@ -2,6 +2,7 @@
 //!
 //! Only a thread's first note allocates or makes a system call. A thread that runs entities belongs to one node.
 
+use std::cell::OnceCell;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,9 +11,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rustix::process::Signal;
-use synod_wire::scope::with_work_slot;
 
 use crate::limits::quarantine::work::{UserWork, WorkSort};
+
+thread_local! {
+    /// Where this thread notes its work for the watchdog.
+    static SLOT: OnceCell<Arc<ThreadSlot>> = const { OnceCell::new() };
+}
 
 /// Room for any name of an entity, and any label.
 const NAME_BYTES: usize = 2_048;
@@ -46,9 +51,8 @@ pub(crate) struct RunningWork(());
 impl ThreadSlots {
     /// `None` inside other work, which then stays noted.
     pub(super) fn enter(&self, entity: &str, work: UserWork<'_>) -> Option<RunningWork> {
-        with_work_slot(|slot| {
-            let slot: &Arc<ThreadSlot> =
-                slot.get_or_insert_with(|| Box::new(self.register())).downcast_ref()?;
+        SLOT.with(|slot| {
+            let slot = slot.get_or_init(|| self.register());
             if slot.is_running.load(Ordering::Relaxed) {
                 return None;
             }
@@ -76,8 +80,8 @@ impl ThreadSlots {
 
 impl Drop for RunningWork {
     fn drop(&mut self) {
-        with_work_slot(|slot| {
-            if let Some(slot) = slot.as_ref().and_then(|slot| slot.downcast_ref::<Arc<ThreadSlot>>()) {
+        SLOT.with(|slot| {
+            if let Some(slot) = slot.get() {
                 slot.is_running.store(false, Ordering::Relaxed);
             }
         });
