@@ -68,7 +68,8 @@ build_with_own_versions() {
     fi
 }
 
-readonly CRATES=(synod-features synod-protocols synod-transport synod-macros synod synod-gateway synod-discovery synod-dashboard synod-traces synod-app synod-proxy)
+readonly CRATES=(synod-features synod-protocols synod-transport synod-macros synod-{wire,telemetry,storage,actors,cluster,entities} synod
+    synod-http synod-redis synod-commands synod-discovery synod-dashboard synod-traces synod-app synod-proxy)
 VERSION=$(cargo pkgid --package synod | sed 's/.*[#@]//')
 readonly VERSION APPS=$WORK/applications
 

@@ -1,4 +1,4 @@
-//! What the other crates of synod, their macros and their tests need beyond the API. It changes in any release.
+//! The names that the other crates of synod, their macros and their tests need beyond the API. They change in any release.
 
 pub use actix;
 pub use synod_actors as actors;

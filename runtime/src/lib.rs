@@ -83,6 +83,9 @@
 //! | [`env`](mod@env) | clock, network and disk of a node, which a simulation replaces |
 //! | [`telemetry`] | metrics, and the context of traces |
 //!
+//! This crate lists the public names of six crates below it, from `synod-wire` up to `synod-entities`. It adds only what needs all of them:
+//! starting a node, simulations, backups and the verdict on health.
+//!
 //! # Cargo features
 //!
 //! | feature | adds |

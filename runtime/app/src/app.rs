@@ -16,7 +16,8 @@ use synod::services::entities::{EntityKind, EntityOptions, HostedEntity, Kinds, 
 use synod::services::locks::Ownership;
 use synod::services::singletons::{Schedule, ScheduledRun};
 use synod_discovery::config::ConfigCentre;
-use synod_gateway::{LoadShedder, Route};
+use synod_http::Route;
+use synod_http::internal::LoadShedder;
 
 use crate::backup_schedule;
 use crate::built_in::entities::{self, EntitiesSection};

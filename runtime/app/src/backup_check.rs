@@ -11,12 +11,12 @@ use synod::internal::entities::{BackupTrial, TrialCount};
 use synod::node::NodeConfig;
 use synod::services::backup::ArchiveContents;
 use synod::services::entities::Kinds;
+use synod_commands::backup::{Description, StoredBackup, newest_complete};
+use synod_commands::failure::Failure;
+use synod_commands::output::{Form, note, print, print_json};
+use synod_commands::table::printable;
 
 use crate::app::App;
-use crate::cli::backup::{Description, StoredBackup, newest_complete};
-use crate::cli::failure::Failure;
-use crate::cli::output::{Form, note, print, print_json};
-use crate::cli::table::printable;
 use crate::schema_check::{print_differences, refuse_breaking};
 use crate::settings::Source;
 

@@ -7,17 +7,17 @@ use std::process::ExitCode;
 use std::{panic, thread};
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use synod_commands::backup::BackupCommand;
+use synod_commands::connection::{Connection, GroupOption};
+use synod_commands::exit::finish;
+use synod_commands::failure::Failure;
+use synod_commands::migrate::MigrateCommand;
+use synod_commands::output::Form;
+use synod_commands::recover::RecoverCommand;
+use synod_commands::restore::RestoreCommand;
 
 use crate::app::App;
 use crate::backup_check::BackupCheck;
-use crate::cli::backup::BackupCommand;
-use crate::cli::connection::{Connection, GroupOption};
-use crate::cli::exit::finish;
-use crate::cli::failure::Failure;
-use crate::cli::migrate::MigrateCommand;
-use crate::cli::output::Form;
-use crate::cli::recover::RecoverCommand;
-use crate::cli::restore::RestoreCommand;
 use crate::data_commands::{ExportCommand, ImportCommand, PatchCommand};
 use crate::deployment::DeployCommand;
 use crate::development::DevelopmentOptions;

@@ -14,15 +14,15 @@ use synod::node::{NodeConfig, Override};
 use synod::protocols::small_code::SortCold;
 use synod::protocols::vec_map::VecMap;
 use synod::transport::PeerName;
-
-use crate::app::App;
-use crate::cli::ends::stop_requests_with;
-use crate::cli::failure::Failure;
-use crate::cli::output::{Form, print, print_json};
-use crate::cli::processes::{
+use synod_commands::ends::stop_requests_with;
+use synod_commands::failure::Failure;
+use synod_commands::output::{Form, print, print_json};
+use synod_commands::processes::{
     Children, Place, Root, choose_http, consecutive_http, last_words, prepare, quic_ports, quoted,
 };
-use crate::cli::table::printable;
+use synod_commands::table::printable;
+
+use crate::app::App;
 use crate::microservice::Microservice;
 use crate::process::NodeOptions;
 use crate::readiness_probe::{Readiness, probe_readiness, waived_changes};

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde::de::DeserializeOwned;
 use synod::node::{ConfigError, Node};
-use synod_gateway::Route;
+use synod_http::Route;
 
 use crate::settings::Source;
 use crate::startup::Step;

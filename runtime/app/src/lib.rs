@@ -89,8 +89,6 @@ mod app;
 mod backup_check;
 mod backup_schedule;
 mod built_in;
-#[doc(hidden)]
-pub mod cli;
 mod client_address;
 mod command;
 mod data_commands;
@@ -99,19 +97,18 @@ mod development;
 mod documents;
 mod feature;
 pub mod http;
-mod ip_network;
 #[doc(hidden)]
-pub mod live;
+pub mod internal;
+mod ip_network;
+mod live;
 mod long_responses;
 mod methods;
 mod microservice;
 mod origin;
 mod pool;
 pub mod prelude;
-#[doc(hidden)]
-pub mod process;
-#[doc(hidden)]
-pub mod public_port;
+mod process;
+mod public_port;
 mod readiness_probe;
 mod request_metrics;
 mod schema_check;
@@ -133,24 +130,14 @@ mod trial_copy;
 
 pub use actix_web;
 pub use app::App;
-#[doc(hidden)]
-pub use client_address::TrustedProxies;
 pub use feature::Feature;
 pub use futures_util;
-#[doc(inline)]
 pub use live::responder::LiveEvents;
 pub use microservice::Microservice;
-#[doc(inline)]
 pub use process::AppError;
-#[doc(hidden)]
-pub use serving_probe::ServingProbe;
 pub use settings::settings;
 #[cfg(feature = "sim")]
 pub use sim_client::{SimClient, SimResponse};
-#[doc(hidden)]
-pub use startup::is_starting;
-#[doc(hidden)]
-pub use static_files::FileResponse;
 pub use static_files::{StaticFiles, single_page, static_file};
 pub use streamed::{StreamDownload, StreamEvents};
 pub use synod;

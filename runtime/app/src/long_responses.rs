@@ -14,7 +14,8 @@ use actix_web::{HttpMessage, HttpResponse};
 use synod::internal::actors::actor::{CallerShare, ShareCharge};
 use synod::services::Outcome;
 use synod::services::entities::Principal;
-use synod_gateway::{ConnectionLimit, HttpError};
+use synod_http::HttpError;
+use synod_http::internal::ConnectionLimit;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Sleep, sleep};
 

@@ -2,11 +2,11 @@
 
 use std::net::SocketAddr;
 
+use synod_commands::failure::Failure;
+use synod_commands::processes::Place;
 use toml::{Table, Value};
 
 use crate::app::App;
-use crate::cli::failure::Failure;
-use crate::cli::processes::Place;
 
 pub(crate) const APP_LISTEN_KEY: &str = "listen.app";
 pub(crate) const GATEWAY_LISTEN_KEY: &str = "proxy.listen";

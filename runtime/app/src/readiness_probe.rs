@@ -4,9 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde_json::Value;
+use synod_commands::connection::local_agent;
 use ureq::http::StatusCode;
-
-use crate::cli::connection::local_agent;
 
 /// A node that catches up answers after about a second.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);

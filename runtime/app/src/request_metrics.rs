@@ -13,7 +13,8 @@ use synod::internal::actors::actor::counted_address;
 use synod::node::{Node, Problem, Service, Serving};
 use synod::services::entities::Principal;
 use synod::telemetry::{Counter, CounterFamily, Histogram};
-use synod_gateway::{FailingRoutes, HttpError, PanicMoment, RequestLoad, catch_panics, report_panic};
+use synod_http::HttpError;
+use synod_http::internal::{FailingRoutes, PanicMoment, RequestLoad, catch_panics, report_panic};
 use tokio::time::Instant;
 
 const CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];

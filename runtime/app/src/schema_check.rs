@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use synod::internal::wire::schema_changes::difference::SchemaDifference;
+use synod_commands::connection::Connection;
+use synod_commands::failure::Failure;
+use synod_commands::output::{Form, note, print, print_json};
+use synod_commands::table::printable;
 use ureq::Agent;
 use ureq::http::Request;
 
 use crate::app::App;
-use crate::cli::connection::Connection;
-use crate::cli::failure::Failure;
-use crate::cli::output::{Form, note, print, print_json};
-use crate::cli::table::printable;
 
 /// How long each node may take.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -22,14 +22,14 @@ use synod::internal::actors::overload::RequestMark;
 use synod::internal::telemetry::TraceSpan;
 use synod::node::Node;
 use synod::telemetry::Gauge;
-use synod_gateway::{
+use synod_commands::failure::Failure;
+use synod_http::internal::{
     ConnectionLimit, LoadShedder, ReloadingTls, end_request_span, request_span, with_true_outcome,
 };
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::abandoned_requests::{RunningRequest, has_abandoned_requests};
-use crate::cli::failure::Failure;
 use crate::client_address::TrustedProxies;
 use crate::http::HttpError;
 use crate::public_port::{self, HANDSHAKE_TIME, POLL_INTERVAL, PortDrain, REUSE_TIME};

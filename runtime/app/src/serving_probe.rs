@@ -34,7 +34,7 @@ impl ServingProbe {
     /// Whether a load balancer should send requests to the node.
     pub async fn passes(node: &Node) -> bool {
         let is_stopping = node.stopping().now_or_never().is_some();
-        !is_starting(node) && !is_stopping && synod_gateway::is_serving(node).await
+        !is_starting(node) && !is_stopping && synod_http::internal::is_serving(node).await
     }
 
     pub(crate) fn answer(

@@ -19,7 +19,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod::error::{AskError, Cause};
 use synod::node::{Node, Service};
-use synod_gateway::LoadShedder;
+use synod_http::internal::LoadShedder;
 use synod_macros::boxed;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;

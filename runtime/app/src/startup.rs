@@ -22,9 +22,9 @@ use synod::services::kv::KvLimits;
 use synod::services::members::{Cluster, Entry};
 use synod::services::registers::Registers;
 use synod::transport::PeerName;
+use synod_commands::failure::Failure;
+use synod_commands::recover::STORE;
 
-use crate::cli::failure::Failure;
-use crate::cli::recover::STORE;
 use crate::documents::FollowedDocument;
 use crate::pool::ProgramPool;
 use crate::settings::Settings;

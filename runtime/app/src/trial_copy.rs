@@ -4,11 +4,10 @@ use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 
 use synod::node::Override;
-
-use crate::cli::failure::Failure;
-use crate::cli::output::{Form, note};
-use crate::cli::processes::Place;
-use crate::cli::restore::RestoreCommand;
+use synod_commands::failure::Failure;
+use synod_commands::output::{Form, note};
+use synod_commands::processes::Place;
+use synod_commands::restore::RestoreCommand;
 
 /// Keys that begin like this may lead to another cluster, its data or its backups.
 const FIXED_KEYS: [&str; 7] =
@@ -119,8 +118,9 @@ fn mark_of(data: &Path) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
+    use synod_commands::processes::prepare;
+
     use super::*;
-    use crate::cli::processes::prepare;
 
     #[test]
     fn an_interrupted_copy_never_starts_and_begins_anew() {

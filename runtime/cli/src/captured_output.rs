@@ -5,7 +5,7 @@
 use std::fmt::Display;
 
 use serde::Serialize;
-pub(crate) use synod_app::cli::output::Form;
+pub(crate) use synod_commands::output::Form;
 
 use crate::failure::Failure;
 

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
-use synod_app::cli::migrate::MigrateCommand;
+use synod_commands::migrate::MigrateCommand;
 use synod_proxy::mesh_commands::{SidecarOptions, run_sidecar};
 
 use crate::actors::ActorsCommand;

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use serde_json::{Value, json};
 use synod::services::entities::IdPage;
-use synod_app::cli::backup::utc;
+use synod_commands::backup::utc;
 use ureq::http::Method;
 
 use crate::client::{Client, Path, Request, TimeLimit};

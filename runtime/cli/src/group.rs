@@ -1,7 +1,7 @@
 //! `synod group`: maps beside the cluster's first one, made and removed while it runs.
 
 use clap::{Args, Subcommand};
-use synod_gateway::{Founding, Group};
+use synod_http::internal::{Founding, Group};
 
 use crate::client::{Answer, Client, Connection, Path, Request, TimeLimit};
 use crate::failure::Failure;

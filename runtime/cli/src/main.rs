@@ -53,9 +53,8 @@ use std::process::ExitCode;
 use captured_output as output;
 use mimalloc::MiMalloc;
 #[cfg(not(test))]
-use synod_app::cli::output;
-use synod_app::cli::{ends, exit, failure, processes, restore, table};
-use synod_cli_core::{delimited, duration, text};
+use synod_commands::output;
+use synod_commands::{delimited, duration, ends, exit, failure, processes, restore, table, text};
 
 /// A node's memory is taken on one thread and given back on another, which glibc's allocator pays for with a fifth of the puts.
 #[global_allocator]

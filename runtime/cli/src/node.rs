@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use synod::node::LinkThread;
-use synod_app::process::{NodeOptions, run_node};
+use synod_app::internal::{NodeOptions, run_node};
 use synod_app::{App, Feature};
 use synod_proxy::{Login, Mesh, Proxy};
 
@@ -54,7 +54,7 @@ impl NodeCommand {
 
 /// The sections of a node's file that commands on directories skip.
 pub(crate) fn sections() -> Vec<&'static str> {
-    let mut sections = synod_app::process::sections();
+    let mut sections = synod_app::internal::sections();
     sections.extend([Login::NAME, Mesh::NAME, Proxy::NAME]);
     sections.push(synod_store::Stores::NAME);
     sections.push(synod_bft::BftFeature::NAME);

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use synod::node::ProblemKind;
 use synod::services::members::MemberState;
 use synod::services::verdict::Finding;
-use synod_gateway::{MemberNode, Nodes};
+use synod_http::internal::{MemberNode, Nodes};
 use ureq::http::Method;
 
 use crate::client::{Answer, Client, Connection, Path, Request, TimeLimit};

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use synod::services::entities::{LostShard, ShardFate};
-use synod_app::cli::recover::{RecoverCommand as RecoverOptions, ShardOptions, confirm};
+use synod_commands::recover::{RecoverCommand as RecoverOptions, ShardOptions, confirm};
 use ureq::http::Method;
 
 use crate::client::{Client, Connection, Path, Request, TimeLimit};

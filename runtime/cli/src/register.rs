@@ -1,10 +1,10 @@
 //! `synod register`: reads and writes single registers, which no leader holds.
 
-use clap::{Args, Subcommand};
 use std::io::IsTerminal;
 use std::path::Path as File;
 
-use synod_gateway::RegisterStore;
+use clap::{Args, Subcommand};
+use synod_http::internal::RegisterStore;
 
 use crate::client::{Answer, Client, Connection, Path, Request, TimeLimit};
 use crate::failure::Failure;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use synod::services::entities::{FailedSends, PlannedMove, ShardPlan};
-use synod_gateway::{Shard, Shards};
+use synod_http::internal::{Shard, Shards};
 use ureq::http::Method;
 
 use crate::client::Path;

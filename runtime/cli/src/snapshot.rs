@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use synod_gateway::SnapshotTaken;
+use synod_http::internal::SnapshotTaken;
 use ureq::http::Method;
 
 use crate::client::{Answer, Connection, GroupOption, Path, Request, attempt};

@@ -7,7 +7,7 @@ use clap::Args;
 use serde::Serialize;
 use synod::node::{Problem, ProblemKind};
 use synod::services::verdict::Finding;
-use synod_gateway::{Role, Status, StatusReport, Uncounted};
+use synod_http::internal::{Role, Status, StatusReport, Uncounted};
 use ureq::Agent;
 
 use crate::client::{Connection, Endpoint, GroupOption, Path, Request, attempt};
@@ -428,8 +428,9 @@ fn complaint_of_map(answers: &[Answered]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use synod_http::internal::Link;
+
     use super::*;
-    use synod_gateway::Link;
 
     fn answered(node: &str, leader: Option<&str>, links: &[(&str, Option<&str>)]) -> Answered {
         let link = |(peer, http): &(&str, Option<&str>)| Link {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use serde_json::Value;
-use synod_app::cli::processes::{Place, prepare};
+use synod_commands::processes::{Place, prepare};
 use synod_testkit::{Ports, Process, http, until};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_synod");

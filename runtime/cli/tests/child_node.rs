@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Parser;
 use synod_app::App;
-use synod_app::process::{NodeOptions, run_node};
+use synod_app::internal::{NodeOptions, run_node};
 
 #[derive(Parser)]
 struct Arguments {

@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 use synod::Node;
 use synod::node::{Problem, Service};
 use synod_app::Feature;
-use synod_gateway::{ConnectionLimit, Route};
+use synod_http::Route;
+use synod_http::internal::ConnectionLimit;
 use synod_macros::boxed;
 
 use crate::routing::admin;

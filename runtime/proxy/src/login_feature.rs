@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use synod::Node;
 use synod_app::Feature;
-use synod_gateway::TokenFile;
+use synod_http::internal::TokenFile;
 
 use crate::auth::node_login::NodeLogin;
 use crate::document::issuer::issuer_of_section;

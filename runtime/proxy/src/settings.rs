@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Deserialize;
-use synod_app::TrustedProxies;
+use synod_app::internal::TrustedProxies;
 
 const TIMEOUTS_MS: RangeInclusive<u64> = 10..=7 * 24 * 3_600_000;
 

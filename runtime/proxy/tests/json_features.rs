@@ -11,8 +11,8 @@ use bytes::BytesMut;
 use serde_json::Value;
 use synod::internal::wire::{JSON_NUMBER, normalize_json};
 use synod::wire::{Form, decode, encode};
-use synod_app::cli::processes::{Place, prepare};
 use synod_app::prelude::*;
+use synod_commands::processes::{Place, prepare};
 use synod_proxy::GatewayApp;
 use synod_testkit::{Ports, TIMEOUT, http, until};
 

@@ -1,6 +1,6 @@
 //! A node as a whole: its configuration, its life and its end.
 //!
-//! What a node does stands in the services it runs ([`crate::services`]).
+//! [`NodeOperations`] starts a [`Node`], and [`services`](crate::services) has what it then provides.
 
 pub use crate::backup::offline::{MapFate, MapRemains, Remains, RestoreOptions};
 pub use crate::extensions::{NodeOperations, StoppedNode, TlsFiles};
@@ -9,9 +9,8 @@ pub use crate::start::{
 };
 pub use synod_cluster::ServiceError;
 pub use synod_cluster::groups::{GroupError, Groups, Listed};
-pub use synod_cluster::kv::GROUP_KEYS;
 pub use synod_cluster::node::{
-    BackupAccess, BackupError, BackupPart, ConfigError, CopySet, CopyState, Drain, Founders, HttpConfig, KV,
+    BackupAccess, BackupError, BackupPart, ConfigError, CopySet, CopyState, Drain, Founders, HttpConfig,
     KeysError, KvConfig, LinkConfig, Machine, Node, NodeConfig, NodeFailure, Override, Problem, ProblemKind,
     Profile, RaftConfig, RedisConfig, Service, Serving, TlsConfig, TrialCopy,
 };

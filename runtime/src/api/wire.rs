@@ -1,8 +1,5 @@
 //! The format of messages between nodes: a header, and a value as MessagePack in one of two forms.
 //!
-//! Knows nothing of actors. Compact arrays are for peers with the same schema, named maps for all others; who has which is
-//! told by manifests.
+//! A peer with the same schema gets compact arrays, and any other peer gets named maps.
 
-pub use synod_wire::{
-    DEPTH_LIMIT, DecodeError, EncodeError, Form, Schema, Shape, Wire, WireId, decode, encode, slice,
-};
+pub use synod_wire::{DecodeError, EncodeError, Form, Schema, Shape, Wire, WireId, decode, encode, slice};

@@ -30,7 +30,7 @@ const ELECTION_GRACE: Duration = Duration::from_secs(5);
 /// Maximum size of the list of losses, which has to fit into the last frame.
 const LOSSES_BYTES_MAX: usize = 4 << 20;
 
-/// The settings of [`Node::backup_all`].
+/// The settings of [`Node::backup_all`](crate::node::NodeOperations::backup_all).
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ClusterBackupOptions {

@@ -36,7 +36,7 @@ const STORE_PAUSE: Duration = Duration::from_millis(200);
 /// After so many cuts, hosts that were too slow for a pause are tried again. Each try may cost their writers one pause.
 const SLOW_CUTS: u32 = 64;
 
-/// The settings of [`Node::log_backup`].
+/// The settings of `log_backup`.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct LogBackupOptions {

@@ -48,7 +48,7 @@ impl Node {
 
     /// Begins a backup of the whole cluster. It contains everything that was acknowledged before this call. Any member can take one.
     ///
-    /// Entities and the messages between them are of one consistent cut, and [usually of one moment](super::ArchiveContents::is_moment).
+    /// Entities and the messages between them are of one consistent cut, and [usually of one moment](synod_storage::ArchiveContents::is_moment).
     /// Each map, service and store of registers is consistent by itself.
     ///
     /// # Errors

@@ -41,7 +41,7 @@ pub async fn replace_member(node: &Node, old: &str, new: &str) -> Result<Vec<Str
     if let Some((pool, _)) = pools.iter().find(|(_, it)| is_host(it, &old) && !is_host(it, &new)) {
         return Ok(vec![format!("{new} does not host the pool {pool}: give it the roles of {old}")]);
     }
-    let verdict = verdict(&node).await;
+    let verdict = verdict(node).await;
     let is_on_old = |it: &MergedSet| it.copies.lookup(old.as_str()).is_some();
     if let Some(sets) = verdict.names(&|it| old != new && is_on_old(it) && it.lacks_quorum()) {
         return Ok(vec![format!("{sets} cannot move without a quorum: keep the disk of {old}")]);

@@ -80,8 +80,15 @@ pub async fn restore(
         metrics: Metrics::default(),
     })
     .await?;
-    let restored =
-        offline::restore_cluster(&store, (node, voters), (&mut backup, Path::new("backup")), options).await;
+    let restored = offline::restore_parts(
+        &store,
+        (node, voters),
+        (&mut backup, Path::new("backup")),
+        options,
+        &mut |_| Ok(()),
+    )
+    .await
+    .map(drop);
     restored.map_err(|cause| cause as Box<dyn Error>)?;
     Ok(store.close().await?)
 }

@@ -21,9 +21,8 @@ use synod_storage::{DamagedLog, LogOptions, OpenReport, OpenStore, OtherCopies, 
 use synod_telemetry::Metrics;
 use synod_transport::{Address, Identity, PeerName, Role, check_endpoint};
 
-use crate::extensions::TlsFiles;
 use crate::start::error::StartError;
-use crate::start::identity::{reporting_expiry, watch_certificates};
+use crate::start::identity::{read_identity, reporting_expiry, watch_certificates};
 use crate::start::link_thread::LinkThread;
 use crate::start::migrate::migrate;
 use crate::start::network::{QuicNetwork, check_identity};
@@ -103,12 +102,12 @@ impl NodeBuilder {
     pub fn from_config(config: &NodeConfig) -> Result<Self, StartError> {
         let mut builder = Self::new(&config.cluster, config.node.as_str(), Role::Member)
             .bind(config.quic)
-            .tls(config.tls.read()?)
+            .tls(read_identity(&config.tls)?)
             .directory(&config.directory)
             .damaged_log(config.damaged_log)
             .raft(config.raft)
             .link_sessions(config.link);
-        if config.join.is_empty() && has_run_alone(&config) {
+        if config.join.is_empty() && has_run_alone(config) {
             builder.copies = OtherCopies::None;
         }
         if config.kv.clients {

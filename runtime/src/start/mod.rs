@@ -1,6 +1,4 @@
 //! Puts a node together: identity, threads, log, network, services. Prepares and backs up the directories of nodes that do not run.
-//!
-//! [`synod_cluster::node`] re-exports the public names.
 
 pub(crate) mod builder;
 mod earlier_release;

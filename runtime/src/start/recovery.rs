@@ -24,19 +24,19 @@ use crate::start::resting_fault::{RestingFault, refused};
 /// What this node, which does not run, has of the cluster's maps, and what `NodeConfig::recover` makes of them.
 #[boxed]
 pub(crate) async fn remains(config: &NodeConfig, lost: &BTreeSet<PeerName>) -> Result<Remains, RestingFault> {
-    let store = resting_store(&config).await?;
+    let store = resting_store(config).await?;
     let told = config.peers.keys().chain(&config.founders.voters).chain(&config.founders.witnesses).cloned();
     let lost = (!lost.is_empty()).then(|| lost.iter().map(node_id).collect());
     let remains = offline::survey(&store, &config.node, told, lost).await;
     // What was only read need not be closed in order.
     let _ = store.close().await;
-    remains.map_err(|source| state_fault(&config, source))
+    remains.map_err(|source| state_fault(config, source))
 }
 
 /// Makes this node, which does not run, the only voter of the maps that lost their majority.
 #[boxed]
 pub(crate) async fn recover(config: &NodeConfig, remains: &Remains) -> Result<(), RestingFault> {
-    let store = resting_store(&config).await?;
+    let store = resting_store(config).await?;
     let recovered = async {
         let unusable = || refused("use", &config.directory);
         let disk = RealDisk::new(&config.directory).map_err(unusable())?;
@@ -49,27 +49,27 @@ pub(crate) async fn recover(config: &NodeConfig, remains: &Remains) -> Result<()
         let identities = (identity, read_identity(&disk).map_err(unusable())?);
         let successor = offline::recover(&store, &config.node, remains, identities).await;
         // After a crash here, the node reads the identity from its first map.
-        write_identity(&disk, &successor.map_err(|source| state_fault(&config, source))?).map_err(unusable())
+        write_identity(&disk, &successor.map_err(|source| state_fault(config, source))?).map_err(unusable())
     };
     let recovered = recovered.await;
-    recovered.and(store.close().await.map_err(|fault| state_fault(&config, fault.into())))
+    recovered.and(store.close().await.map_err(|fault| state_fault(config, fault.into())))
 }
 
 /// Makes this node, which does not run, the only member of a store of registers that lost its majority.
 #[boxed]
 pub(crate) async fn recover_registers(config: &NodeConfig, name: &str) -> Result<(), RestingFault> {
     // The open log holds the lock of the directory.
-    let store = resting_store(&config).await?;
+    let store = resting_store(config).await?;
     let recovered = async {
         let keys = resting_keys(config)?;
         let recovered = offline::recover_registers(&keys, name, node_id(&config.node)).await;
         let (sender, closed) = oneshot::channel();
         keys.close(move |result| drop(sender.send(result)));
         let closed = closed.await.map_or(Err(OfflineFault::Stopped), |closed| Ok(closed?));
-        recovered.and(closed).map_err(|source| state_fault(&config, source))
+        recovered.and(closed).map_err(|source| state_fault(config, source))
     };
     let recovered = recovered.await;
-    recovered.and(store.close().await.map_err(|fault| state_fault(&config, fault.into())))
+    recovered.and(store.close().await.map_err(|fault| state_fault(config, fault.into())))
 }
 
 /// The keyed store of this node, whose directory the caller has locked. Damage is treated as at a start.

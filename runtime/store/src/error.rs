@@ -7,7 +7,7 @@ use synod::driver::CommandError;
 use synod::services::Outcome;
 use synod::services::registers::{RegisterCause, RegisterError};
 use synod::services::rows::RowsError;
-use synod_gateway::HttpError;
+use synod_http::HttpError;
 
 /// A request that failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -5,7 +5,7 @@ use std::error::Error;
 use serde::Deserialize;
 use synod::Node;
 use synod_app::Feature;
-use synod_gateway::Route;
+use synod_http::Route;
 
 use crate::routes::routes;
 use crate::service::Stores;

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use synod::internal::wire::address::stable_hash;
 use synod::services::Outcome;
-use synod_gateway::{HttpError, HttpResult, Right, Route, RouteRequest};
+use synod_http::{HttpError, HttpResult, Right, Route, RouteRequest};
 
 use crate::context::{StoreContext, Versioned};
 use crate::definition::{Conflicts, Level, StoreDefinition};

@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use synod::internal::cluster::kv::GROUP_KEYS;
 use synod::internal::wire::address::node_id;
-use synod::node::{Founders, GROUP_KEYS, GroupError, Groups};
+use synod::node::{Founders, GroupError, Groups};
 use synod::protocols::raft::Duty;
 use synod::protocols::{LogIndex, StoreId};
 use synod::services::kv::{Kv, KvLimits, Range, Read};

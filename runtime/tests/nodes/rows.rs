@@ -437,7 +437,8 @@ fn own_names(path: &Path) -> BTreeSet<String> {
 
 #[test]
 fn malformed_names_and_those_of_our_own_rows_are_refused() {
-    let own = own_names(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../src"));
+    let runtime = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let own = &own_names(&runtime.join("core")) | &own_names(&runtime.join("src"));
     assert!(own.contains("actors"), "{own:?}");
     run(1, |_, nodes| async move {
         for name in own {

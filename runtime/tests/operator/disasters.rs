@@ -5,9 +5,10 @@ use std::io::Cursor;
 use std::path::Path;
 use std::time::Duration;
 
+use synod::internal::cluster::node::KV;
 use synod::internal::cluster::stopped_replica::restore::restore;
 use synod::internal::storage::{BackupReader, DamagedLog, OpenStore, Store};
-use synod::node::{KV, LogOptions, MapFate};
+use synod::node::{LogOptions, MapFate};
 use synod::services::entities::{ClusterEntities, WithoutReplica};
 use synod::telemetry::Metrics;
 use tokio::time::{sleep, timeout};

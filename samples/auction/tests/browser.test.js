@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
-import { launch, MARKUP, openTab, TIMEOUT_MS } from "../../../runtime/dashboard/tests/browser/browser.js";
-import { startProgram } from "../../../runtime/dashboard/tests/browser/shop.js";
+import { launch, MARKUP, openTab, TIMEOUT_MS } from "../../../runtime/http/dashboard/tests/browser/browser.js";
+import { startProgram } from "../../../runtime/http/dashboard/tests/browser/shop.js";
 
 const LOT = "mantel";
 /** The accepted bids on that lot, the latest first, as the page has to show them. */

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { launch, MARKUP, openTab } from "../../../runtime/dashboard/tests/browser/browser.js";
-import { startProgram } from "../../../runtime/dashboard/tests/browser/shop.js";
+import { launch, MARKUP, openTab } from "../../../runtime/http/dashboard/tests/browser/browser.js";
+import { startProgram } from "../../../runtime/http/dashboard/tests/browser/shop.js";
 
 const NODES = ["node-1", "node-2", "node-3"];
 /** The posts of the room `general`, as each page has to show them. */

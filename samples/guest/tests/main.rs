@@ -12,7 +12,7 @@ mod released_numbers;
 
 use std::process::Command;
 
-use synod_app::cli::processes::{Place, prepare};
+use synod_commands::processes::{Place, prepare};
 use synod_testkit::{Ports, Process, Signal, http, until};
 
 /// The runtime of the tests in `guest`.

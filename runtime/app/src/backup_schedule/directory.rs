@@ -21,14 +21,14 @@ use std::path::{Path, PathBuf};
 use actix_web::web::Bytes;
 use synod::internal::storage::BackupFault;
 use synod::internal::{INCOMPLETE_SUFFIX, SCHEDULE_FILE};
-use tokio::sync::mpsc::Receiver;
-
-use super::settings::ScheduleSettings;
-use crate::cli::backup::{
+use synod_commands::backup::{
     BEFORE, BackupLocation, Description, ListedBackup, ListedState, TAG, after, list, name_suffix,
     parse_name, tag_of,
 };
-use crate::cli::failure::Failure;
+use synod_commands::failure::Failure;
+use tokio::sync::mpsc::Receiver;
+
+use super::settings::ScheduleSettings;
 
 /// A directory, which other nodes and programs may use too. Times are seconds since 1970.
 #[derive(Clone)]

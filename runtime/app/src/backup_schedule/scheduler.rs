@@ -13,14 +13,14 @@ use synod::internal::{BaseStart, ContinuousBackup, PlaceMonitor};
 use synod::node::{Node, NodeOperations, Problem, Service};
 use synod::services::backup::{BackupError, ClusterBackup, ClusterBackupOptions};
 use synod::telemetry::{Counter, Gauge};
+use synod_commands::backup::{BackupLocation, CLOCK_OFFSET_MAX, PIECES_MAX, on_thread};
+use synod_commands::failure::Failure;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{sleep, timeout};
 
 use super::directory::BackupDirectory;
 use super::settings::{SECTION, ScheduleSettings};
 use super::status::ScheduleStatus;
-use crate::cli::backup::{BackupLocation, CLOCK_OFFSET_MAX, PIECES_MAX, on_thread};
-use crate::cli::failure::Failure;
 use crate::feature::Feature;
 
 /// The time that the other nodes get to start their services, unless the interval is shorter.

@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use md5::{Digest, Md5};
 use serde::Deserialize;
-
-use crate::cli::backup::PARTIAL;
-use crate::cli::s3::S3Settings;
+use synod_commands::backup::PARTIAL;
+use synod_commands::s3::S3Settings;
 
 pub(crate) const SECTION: &str = "backup";
 /// Maximum number of segments that a schedule keeps. `backup --list` reads the name of each.

@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use synod::node::{ConfigError, NodeConfig};
+use synod_commands::backup::BackupLocation;
+use synod_commands::s3::is_url;
 
 use super::scheduler::BackupSchedule;
 use super::settings::{SECTION, ScheduleSettings};
-use crate::cli::backup::BackupLocation;
-use crate::cli::s3::is_url;
 use crate::feature;
 use crate::settings::Source;
 use crate::startup::Step;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use synod::node::{Problem, ProblemKind};
+use synod_commands::backup::utc;
 
 use super::settings::SECTION;
-use crate::cli::backup::utc;
 
 /// A backup is old after two intervals and this time, which matters only for very short intervals.
 const GRACE: Duration = Duration::from_secs(15);

@@ -1,7 +1,7 @@
 //! One line of the table of built-in features.
 
 use synod::node::ConfigError;
-use synod_gateway::Route;
+use synod_http::Route;
 
 use crate::settings::Source;
 use crate::startup::Step;

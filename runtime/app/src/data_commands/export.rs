@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use synod::internal::entities::{ExportFilter, ExportReport};
+use synod_commands::backup::{Destination, STANDARD_STREAM, StoredBackup, warn_of_damage, warn_of_differing};
+use synod_commands::connection::Connection;
+use synod_commands::failure::Failure;
+use synod_commands::output::{Form, note, print_json, warn};
+use synod_commands::table::printable;
 
 use crate::app::App;
 use crate::backup_check::{limit_panic_messages, refuse_pipe, verify_for_program};
-use crate::cli::backup::{Destination, STANDARD_STREAM, StoredBackup, warn_of_damage, warn_of_differing};
-use crate::cli::connection::Connection;
-use crate::cli::failure::Failure;
-use crate::cli::output::{Form, note, print_json, warn};
-use crate::cli::table::printable;
 
 const BUFFER_BYTES: usize = 256 << 10;
 /// Counts the losses that the backup lists. An import does not take such an export for a whole one.

@@ -8,14 +8,14 @@ use std::time::Duration;
 use clap::{ArgGroup, Args};
 use serde_json::{Value, json};
 use synod::internal::entities::ExportFilter;
+use synod_commands::backup::{StoredBackup, warn_of_damage};
+use synod_commands::connection::{Connection, is_for_another_node};
+use synod_commands::failure::Failure;
+use synod_commands::output::{Form, print, print_json, warn};
+use synod_commands::table::printable;
 
 use crate::app::App;
 use crate::backup_check::{refuse_pipe, verify_for_program};
-use crate::cli::backup::{StoredBackup, warn_of_damage};
-use crate::cli::connection::{Connection, is_for_another_node};
-use crate::cli::failure::Failure;
-use crate::cli::output::{Form, print, print_json, warn};
-use crate::cli::table::printable;
 
 const LINES_BYTES_MAX: usize = 2 << 20;
 /// How long each node may take.

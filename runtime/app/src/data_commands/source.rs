@@ -6,8 +6,8 @@ use encoding_rs::UTF_8;
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use serde::de::IgnoredAny;
 use synod::internal::entities::ImportColumns;
+use synod_commands::csv_row::{Field, first_field};
 
-use crate::cli::csv_row::{Field, first_field};
 use crate::data_commands::table_rows::{Escaping, TableDialect, unescaped};
 
 pub(super) const LINE_BYTES_MAX: usize = 8 << 20;

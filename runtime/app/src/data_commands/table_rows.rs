@@ -1,6 +1,6 @@
 //! Splits the rows of an import's table into cells: CSV as people save it, and the text format of PostgreSQL.
 
-use crate::cli::csv_row::{Field, first_field};
+use synod_commands::csv_row::{Field, first_field};
 
 /// Excel has no more.
 const COLUMNS_MAX: usize = 16_384;

@@ -10,13 +10,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use synod::internal::entities::ImportReport;
+use synod_commands::backup::bar;
+use synod_commands::connection::{Connection, Endpoint, is_for_another_node};
+use synod_commands::failure::Failure;
+use synod_commands::output::note;
+use synod_commands::table::printable;
 use ureq::Agent;
-
-use crate::cli::backup::bar;
-use crate::cli::connection::{Connection, Endpoint, is_for_another_node};
-use crate::cli::failure::Failure;
-use crate::cli::output::note;
-use crate::cli::table::printable;
 
 /// A batch ends with so many lines, or bytes.
 const BATCH_MAX: (usize, usize) = (1_024, 2 << 20);

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, value_parser};
+use synod_commands::failure::Failure;
+use synod_commands::output::Form;
 
 use super::credentials::{AUTHORITY_DAYS, CertificateIssuer};
 use super::files;
@@ -10,8 +12,6 @@ use super::instructions::Instructions;
 use super::inventory::{DeployedMachine, Inventory, MachinePorts, founders_among, parse_machine};
 use super::node_file::{self, PROBE_PATH};
 use super::output_directory::OutputDirectory;
-use crate::cli::failure::Failure;
-use crate::cli::output::Form;
 use crate::development::{GATEWAY_OFFSET, check_name};
 use crate::ip_network::Network;
 use crate::microservice::{GATEWAY_LISTEN_KEY, Microservice};

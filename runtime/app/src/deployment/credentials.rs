@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use synod::transport::{AUTHORITY_FILE, Authority, Certificate, Credential, Validity};
-use synod_gateway::token_hash;
+use synod_commands::backup::utc;
+use synod_commands::connection::new_token;
+use synod_commands::failure::Failure;
+use synod_http::internal::token_hash;
 
 use super::files;
 use super::inventory::{AUTHORITY, DeployedMachine};
-use crate::cli::backup::utc;
-use crate::cli::connection::new_token;
-use crate::cli::failure::Failure;
 
 pub(super) const TOKENS_FILE: &str = "tokens.toml";
 pub(super) const OPERATOR_TOKEN_FILE: &str = "operator.token";

@@ -3,9 +3,8 @@
 use std::io::{self, Write};
 use std::path::Path;
 
+use synod_commands::failure::Failure;
 use tempfile::NamedTempFile;
-
-use crate::cli::failure::Failure;
 
 /// Begins the name of a file that is being written.
 const TEMPORARY_PREFIX: &str = ".synod-deploy-";

@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
+use synod_commands::failure::Failure;
+use synod_commands::output::{Form, print, print_json};
+use synod_commands::processes::quoted;
 
 use super::inventory::{DeployedMachine, Inventory};
 use super::output_directory::VARIABLES_FILE;
-use crate::cli::failure::Failure;
-use crate::cli::output::{Form, print, print_json};
-use crate::cli::processes::quoted;
 
 /// Debian's 768 connections are enough for 383 open pages.
 const FIRST_NGINX_STEPS: &str =

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 use synod::transport::PeerName;
+use synod_commands::failure::Failure;
 
 use super::host::MachineHost;
-use crate::cli::failure::Failure;
 use crate::ip_network::Network;
 
 /// The folder of the authority, beside those of the machines.

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use synod::node::NodeConfig;
+use synod_commands::failure::Failure;
 use toml::Table;
 
 use super::inventory::{DeployedMachine, Inventory};
-use crate::cli::failure::Failure;
 use crate::microservice::{APP_LISTEN_KEY, GATEWAY_LISTEN_KEY, Microservice, list, merge};
 use crate::server::Server;
 

@@ -7,12 +7,12 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use synod::transport::AUTHORITY_FILE;
+use synod_commands::failure::Failure;
+use synod_commands::processes::quoted;
 
 use super::credentials::{self, CertificateIssuer, MONITOR_TOKEN_FILE, OPERATOR_TOKEN_FILE, TOKENS_FILE};
 use super::files;
 use super::inventory::{AUTHORITY, DeployedMachine, Inventory};
-use crate::cli::failure::Failure;
-use crate::cli::processes::quoted;
 
 pub(super) const VARIABLES_FILE: &str = "operator.env";
 const INVENTORY_FILE: &str = "machines.toml";

@@ -12,13 +12,13 @@ use futures_util::future::BoxFuture;
 use synod::internal::cluster::node::DataCheck;
 use synod::node::{Node, Service};
 use synod::services::entities::NodeEntities;
+use synod_commands::failure::Failure;
+use synod_commands::processes::{Place, Root, prepare};
+use synod_commands::signals::ReloadSignals;
 use tokio::sync::{SetOnce, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use crate::app::App;
-use crate::cli::failure::Failure;
-use crate::cli::processes::{Place, Root, prepare};
-use crate::cli::signals::ReloadSignals;
 use crate::process::identity_reload::IdentityFiles;
 use crate::process::listeners::Listeners;
 use crate::process::node_plan::{ACTOR_GRACE, GRACE, NodePlan, new_system};

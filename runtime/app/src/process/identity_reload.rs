@@ -9,11 +9,10 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, ready};
 use synod::node::{Node, NodeOperations, Problem, ProblemKind, Service, TlsConfig, TlsFiles};
 use synod::telemetry::Certificates;
+use synod_commands::failure::Failure;
+use synod_commands::signals::ReloadSignals;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
-
-use crate::cli::failure::Failure;
-use crate::cli::signals::ReloadSignals;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Refused files are tried again, because the peers and the time change too.

@@ -10,10 +10,12 @@ use serde::Deserialize;
 use synod::node::{HttpConfig, Node, NodeConfig, RedisConfig};
 use synod::protocols::small_code::CollectMap;
 use synod::transport::PeerName;
-use synod_gateway::{Config, Gateway, Member, RedisListener, ReloadingTls, Route};
+use synod_commands::failure::Failure;
+use synod_http::internal::ReloadingTls;
+use synod_http::{Config, Gateway, Member, Route};
+use synod_redis::RedisListener;
 use tokio::time::Instant;
 
-use crate::cli::failure::Failure;
 use crate::process::file_limit;
 use crate::process::options::NodeFile;
 use crate::self_registration::{ProgramName, SelfRegistration};

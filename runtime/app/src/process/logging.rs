@@ -8,12 +8,12 @@ use std::thread;
 use std::time::Duration;
 
 use synod::node::Node;
+use synod_commands::failure::Failure;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
 
-use crate::cli::failure::Failure;
 use crate::process::log_queue::LogQueue;
 use crate::process::trace_export::TraceExport;
 

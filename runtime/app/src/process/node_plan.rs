@@ -8,9 +8,9 @@ use actix_rt::{System, SystemRunner};
 use serde::Deserialize;
 use synod::internal::cluster::members::StaysRemoved;
 use synod::node::{Node, NodeBuilder, NodeConfig, TrialCopy};
+use synod_commands::failure::Failure;
 
 use crate::app::App;
-use crate::cli::failure::Failure;
 use crate::client_address::TrustedProxies;
 use crate::process::listeners::Listeners;
 use crate::process::options::NodeFile;

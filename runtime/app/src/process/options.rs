@@ -5,9 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::de::DeserializeOwned;
 use synod::node::{NodeConfig, Override};
-
-use crate::cli::ends::Input;
-use crate::cli::failure::Failure;
+use synod_commands::ends::Input;
+use synod_commands::failure::Failure;
 
 /// The options of a node beside `--config`.
 #[derive(Args, Debug)]

@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::cli::failure::Failure;
+use synod_commands::failure::Failure;
 
 const MARK: &str = "removed";
 /// The file in which a member keeps the identity of its cluster.

@@ -6,8 +6,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use synod::node::Node;
+use synod_commands::failure::Failure;
 
-use crate::cli::failure::Failure;
 use crate::process::logging::Log;
 
 /// How long the node may take to hand its shards over. Whatever needs the stuck thread never ends.

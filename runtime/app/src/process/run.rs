@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use futures_util::FutureExt;
 use synod::internal::wire::schema_changes::accepted_changes::WaivedChanges;
 use synod::services::entities::NodeEntities;
+use synod_commands::ends::{Ends, Input};
+use synod_commands::failure::Failure;
+use synod_commands::signals::ReloadSignals;
 
 use crate::app::App;
 use crate::built_in::BUILT_IN;
-use crate::cli::ends::{Ends, Input};
-use crate::cli::failure::Failure;
-use crate::cli::signals::ReloadSignals;
 use crate::process::identity_reload::IdentityFiles;
 use crate::process::logging::{self, Log};
 use crate::process::node_plan::{ACTOR_GRACE, GRACE, NodePlan, new_system};

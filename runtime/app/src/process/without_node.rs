@@ -2,8 +2,8 @@
 
 use synod::internal::telemetry::TraceSampler;
 use synod::telemetry::Metrics;
+use synod_commands::failure::Failure;
 
-use crate::cli::failure::Failure;
 use crate::process::file_limit::raise_limit;
 use crate::process::logging;
 use crate::process::trace_export::TraceExport;

@@ -16,7 +16,7 @@ use synod::internal::actors::actor::{CallRules, ShareCharge};
 use synod::node::Node;
 use synod::services::Outcome;
 use synod::services::entities::Principal;
-use synod_gateway::ConnectionLimit;
+use synod_http::internal::ConnectionLimit;
 use synod_macros::boxed;
 use tokio::sync::OwnedSemaphorePermit;
 

@@ -11,8 +11,8 @@ use std::process::ExitCode;
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, Utc};
 use rust_decimal::Decimal;
 use serde_json::Value;
-use synod_app::cli::processes::{Place, prepare};
 use synod_app::prelude::*;
+use synod_commands::processes::{Place, prepare};
 use synod_testkit::{Ports, TIMEOUT};
 use tempfile::TempDir;
 

@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 use std::process::Command;
 
 use clap::Parser;
-use synod_app::cli::processes::{Place, prepare};
 use synod_app::discovery::config::{ConfigCentre, Document, WriteOptions};
 use synod_app::http::{Right, Route, RouteRequest};
+use synod_app::internal::{NodeOptions, run_node};
 use synod_app::prelude::*;
-use synod_app::process::{NodeOptions, run_node};
+use synod_commands::processes::{Place, prepare};
 use synod_testkit::{Ports, Process, child_arguments, http, test_as_child};
 use tempfile::TempDir;
 

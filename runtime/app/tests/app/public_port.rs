@@ -9,9 +9,9 @@ use futures_util::stream::{iter, once};
 use futures_util::{FutureExt, StreamExt};
 use synod_app::actix_web::middleware::{Next, from_fn};
 use synod_app::actix_web::{self, FromRequest, HttpRequest, HttpResponse, body, dev};
-use synod_app::cli::processes::{Place, prepare};
 use synod_app::http::{Right, Route, RouteRequest};
 use synod_app::prelude::*;
+use synod_commands::processes::{Place, prepare};
 use synod_testkit::{Ports, http, soon, until};
 use tempfile::TempDir;
 
@@ -208,8 +208,8 @@ async fn a_server_that_ignores_the_stop_gets_no_new_connection_and_finishes_its_
 #[test]
 #[cfg(target_os = "linux")]
 fn the_kernel_holds_little_for_a_client_that_reads_nothing() {
-    let listener = synod_app::public_port::bind(([127, 0, 0, 1], 0).into()).unwrap();
-    synod_app::public_port::listen(&listener, 1).unwrap();
+    let listener = synod_app::internal::public_port::bind(([127, 0, 0, 1], 0).into()).unwrap();
+    synod_app::internal::public_port::listen(&listener, 1).unwrap();
     let _client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
     let (mut stream, _) = until("the connection arrives", || listener.accept().ok());
     stream.set_nonblocking(true).unwrap();

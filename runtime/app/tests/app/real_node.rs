@@ -6,7 +6,7 @@ use synod::node::{Groups, Node, NodeBuilder, NodeOperations};
 use synod::services::kv::KvLimits;
 use synod::services::members::Cluster;
 use synod::transport::{Authority, Identity, PeerName, Role, Validity};
-use synod_gateway::Member;
+use synod_http::Member;
 use tokio::time::Instant;
 
 /// The builder of a member, with a certificate from a new authority.

@@ -6,7 +6,7 @@ use futures_util::{FutureExt, StreamExt, stream};
 use synod::actor::Limits;
 use synod::sim::SimCluster;
 use synod_app::actix_web::{HttpMessage, HttpRequest};
-use synod_app::http::TokenEnd;
+use synod_app::internal::TokenEnd;
 use synod_app::prelude::*;
 use synod_app::{SimClient, StreamDownload, StreamEvents};
 use tokio::time::sleep;

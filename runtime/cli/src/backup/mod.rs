@@ -3,4 +3,4 @@
 #[cfg(test)]
 mod tests;
 
-pub(crate) use synod_app::cli::backup::BackupCommand;
+pub(crate) use synod_commands::backup::BackupCommand;

@@ -10,5 +10,5 @@ mod tests;
 
 pub(crate) use events::{Parser, ServerEvent};
 pub(crate) use retry::{Client, TimeLimit};
-pub(crate) use synod_app::cli::connection::{Connection, GroupOption};
-pub(crate) use synod_cli_core::client::*;
+pub(crate) use synod_commands::client::*;
+pub(crate) use synod_commands::connection::{Connection, GroupOption};

@@ -1,12 +1,11 @@
 //! Attempts until a deadline: another node when one does not answer, the same idempotency key every time.
 
-use std::fmt;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fmt, thread};
 
-use synod_app::cli::connection::Connection;
-use synod_cli_core::client::{Answer, Endpoint, Refusals, Request, attempt};
+use synod_commands::client::{Answer, Endpoint, Refusals, Request, attempt};
+use synod_commands::connection::Connection;
 use ureq::Agent;
 
 use crate::failure::Failure;

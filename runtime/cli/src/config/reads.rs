@@ -8,8 +8,8 @@ use clap::Args;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use similar::TextDiff;
-use synod_app::cli::backup::utc;
 use synod_app::discovery::config::{DocumentState, DocumentStatus, ReaderState, ReleaseRule, VersionInfo};
+use synod_commands::backup::utc;
 
 use super::document_client::{DocumentClient, read_document};
 use crate::client::Path;

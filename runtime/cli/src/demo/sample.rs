@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use synod_gateway::Status;
+use synod_http::internal::Status;
 use ureq::Agent;
 
 use super::percentile::Puts;
@@ -92,8 +92,9 @@ impl Sampler {
 
 #[cfg(test)]
 mod tests {
+    use synod_http::internal::Role;
+
     use super::*;
-    use synod_gateway::Role;
 
     fn sample(origin: Instant, second: u64, pid: u32, puts: u64) -> Sample {
         let status = Status {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde::Serialize;
-use synod_gateway::{Condition, Step, StepResult, Transacted, Transaction};
+use synod_http::internal::{Condition, Step, StepResult, Transacted, Transaction};
 
 use super::options::{encoded, refused};
 use super::pool;

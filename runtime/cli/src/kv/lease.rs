@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use synod_gateway::Granted;
+use synod_http::internal::Granted;
 
 use crate::client::{Answer, Client, Connection, Path, Request, TimeLimit};
 use crate::duration::seconds;

@@ -1,7 +1,7 @@
 //! `synod kv range`
 
 use clap::Args;
-use synod_gateway::Item;
+use synod_http::internal::Item;
 
 use super::options::{Consistency, refused, shown};
 use crate::client::{Client, Connection, Path, Request, TimeLimit};

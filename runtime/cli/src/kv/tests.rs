@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::Parser;
-use synod_gateway::{Found, Step, StepResult, Transacted, Transaction};
+use synod_http::internal::{Found, Step, StepResult, Transacted, Transaction};
 use tempfile::NamedTempFile;
 
 use super::KvCommand;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use synod_gateway::{Found, StepResult, Transacted, Transaction};
+use synod_http::internal::{Found, StepResult, Transacted, Transaction};
 
 use super::idempotency::IdempotencyOption;
 use super::options::{refused, shown};

@@ -5,9 +5,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use synod_gateway::{WatchEnd, WatchEvent};
-use ureq::Agent;
-use ureq::http;
+use synod_http::internal::{WatchEnd, WatchEvent};
+use ureq::{Agent, http};
 
 use super::options::shown;
 use crate::client::{

@@ -4,7 +4,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use synod_gateway::{Leads, Members, MembersChanged, Roster};
+use synod_http::internal::{Leads, Members, MembersChanged, Roster};
 use ureq::http::Method;
 
 use super::ranking::{agreed, best_informed, has_entries, linked};

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use synod_gateway::{Link, Members, Role, Status};
+use synod_http::internal::{Link, Members, Role, Status};
 
 use crate::client::{Answer, Connection, Endpoint, Path, Request, attempt};
 use crate::failure::Failure;

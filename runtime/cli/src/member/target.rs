@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use synod_gateway::{Members, Roster};
+use synod_http::internal::{Members, Roster};
 
 use crate::failure::Failure;
 

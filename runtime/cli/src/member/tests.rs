@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use clap::Parser;
-use synod_gateway::Roster;
+use synod_http::internal::Roster;
 
 use super::MemberCommand;
 use crate::fake_node::{FakeNode, FakeReply, FakeRequest};

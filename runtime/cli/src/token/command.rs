@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use synod_app::cli::connection::new_token;
-use synod_gateway::{Client, Clients, Rights, token_hash};
+use synod_commands::connection::new_token;
+use synod_http::internal::{Client, Clients, Rights, token_hash};
 use synod_proxy::mesh_commands::check_service_name;
 
 use super::file::TokenFile;

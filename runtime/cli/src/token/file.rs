@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-use synod_gateway::Clients;
+use synod_http::internal::Clients;
 
 use crate::failure::Failure;
 

@@ -1,18 +1,17 @@
 //! A node with the mesh and the API gateway, sidecars, a program, and a client of mutual TLS.
 
-use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
 use std::sync::Arc;
-use std::thread;
 use std::time::SystemTime;
+use std::{fs, thread};
 
 use rcgen::{CertificateParams, Issuer, KeyPair, SanType};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
-use synod_gateway::token_hash;
+use synod_http::internal::token_hash;
 use synod_testkit::{Ports, Process, TIMEOUT, http, run, until};
 use tempfile::TempDir;
 

@@ -33,7 +33,7 @@ fn a_row_describes_a_route_with_the_same_method_and_literal_segments() {
 }
 
 fn in_code() -> BTreeSet<String> {
-    let shared_constants = read("runtime/gateway/src/request/key.rs");
+    let shared_constants = read("runtime/http/api/src/request/key.rs");
     let mut routes = BTreeSet::new();
     for source in sources_with("Route::") {
         let scope = format!("{source}\n{shared_constants}");

@@ -24,7 +24,7 @@ const SECTIONS: [(&str, &str); 11] = [
 #[test]
 fn the_page_has_exactly_the_keys_of_the_features() {
     let sections = BTreeMap::from(SECTIONS);
-    for section in synod_app::process::sections() {
+    for section in synod_app::internal::sections() {
         assert!(sections.contains_key(section), "add {section} to SECTIONS");
     }
     let mut in_code = BTreeSet::new();

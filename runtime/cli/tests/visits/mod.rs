@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 use synod_app::App;
-use synod_app::cli::processes::{Place, prepare};
+use synod_commands::processes::{Place, prepare};
 use synod_testkit::{Ports, Process, child_arguments, http, test_as_child};
 use synod_tools::Workloads;
 

@@ -32,7 +32,7 @@ pub mod wait_graph;
 extern crate self as synod;
 mod internal {
     pub(crate) use crate as actors;
-    pub(crate) use actix;
+    pub(crate) use ::actix;
     pub(crate) use synod_macros::{Wire, interface, omit as for_entities};
     pub(crate) use synod_wire as wire;
 }

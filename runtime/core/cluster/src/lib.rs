@@ -8,6 +8,7 @@
 //! Programs use it through the crate `synod`. Its other public items serve the crates of synod, and change in any release.
 #![allow(missing_docs)]
 
+mod actor_list;
 pub mod backup_parts;
 pub mod caches;
 mod change_acceptance;
@@ -38,8 +39,8 @@ pub mod stopped_replica;
 pub mod topics;
 pub mod transient;
 
+pub use actor_list::{ActorList, ListedActor};
 pub use driver::Frozen;
-pub use monitors::actor_list::{ActorList, ListedActor};
 pub use node::{Drain, Service};
 pub use serde_state_machine::SerdeStateMachine;
 pub use service_error::ServiceError;
@@ -50,7 +51,7 @@ pub use synod_protocols::raft::{Duty, Flaw, Member, Membership, Role, Status};
 // The derives name `::synod::internal`, which the crate `synod` has for all crates above it.
 extern crate self as synod;
 mod internal {
-    pub(crate) use actix;
+    pub(crate) use ::actix;
     pub(crate) use synod_actors as actors;
     pub(crate) use synod_macros::omit as for_entities;
     pub(crate) use synod_wire as wire;

@@ -1,6 +1,6 @@
 //! Listing and compare-and-set of encoded rows, under any key of the first map.
 //!
-//! [`Rows`](super::Rows) rests on them, and so do the services whose rows have keys and formats of their own.
+//! [`Rows`](crate::rows::Rows) rests on them, and so do the services whose rows have keys and formats of their own.
 
 use std::time::Duration;
 

@@ -22,13 +22,6 @@
 //! Programs use it through the crate `synod`. Its other public items serve the crates of synod, and change in any release.
 #![allow(missing_docs)]
 
-// The modules form layers, and each imports only from its own and earlier ones:
-//
-// 1. `persistence` stores a shard, and `entity` and `workflow_steps` are what a program's code calls.
-// 2. `kinds` has a program's declarations, and `messages` what nodes send each other.
-// 3. `routing` reaches a shard from any node, and `shard_turn` reaches it on its host.
-// 4. The features use those two: `feeds`, `idempotency`, `transactions`, `indexes`, `history`, `jobs`, `workflows`, `live`, `admin`, `import` and `erasure`.
-// 5. `hosting` calls the features, and `control` and `node` start it.
 mod control;
 mod extensions;
 mod features;
@@ -143,7 +136,7 @@ pub use testing::test_workflow::TestWorkflow;
 extern crate self as synod;
 mod internal {
     pub(crate) use crate as entities;
-    pub(crate) use actix;
+    pub(crate) use ::actix;
     pub(crate) use synod_actors as actors;
     pub(crate) use synod_cluster as cluster;
     pub(crate) use synod_macros::keep as for_entities;

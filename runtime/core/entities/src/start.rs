@@ -9,7 +9,8 @@ use futures_util::future::{join, join4};
 use synod_cluster::ServiceError;
 use synod_cluster::hosting::members_by_id;
 use synod_cluster::members::Cluster;
-use synod_cluster::members::upgrade::{check_migrated, share_level};
+use synod_cluster::members::migration_check::check_migrated;
+use synod_cluster::members::upgrade::share_level;
 use synod_cluster::node::{Node, Service};
 use synod_macros::boxed;
 use synod_protocols::shard::{Placement, ShardHost};
@@ -71,7 +72,7 @@ impl Service for HostResources {}
 
 /// Reaches the entities of all pools without hosting any.
 pub(crate) fn reach_pools(node: &Node) -> Arc<Pools> {
-    let pools = Pools::of(node.system()).unwrap_or_else(|| start_pools(&node));
+    let pools = Pools::of(node.system()).unwrap_or_else(|| start_pools(node));
     pools.feature_or_init(|| LiveQuestions::start(node));
     pools
 }

@@ -145,6 +145,7 @@ impl FrameRows {
     }
 
     /// How many messages are left.
+    #[expect(clippy::len_without_is_empty, reason = "no caller asks")]
     pub fn len(&self) -> u32 {
         self.left
     }
@@ -155,6 +156,7 @@ impl FrameRows {
     }
 
     /// Takes the next message.
+    #[expect(clippy::should_implement_trait, reason = "an item borrows from the rows")]
     pub fn next(&mut self) -> Option<SharedSlice<'_>> {
         if !matches!(&self.row, Some(FrameRow::Many(many)) if many.load.messages > 0) {
             self.row = Some(self.rest.next()?);

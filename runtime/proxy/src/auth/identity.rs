@@ -9,7 +9,7 @@ use hyper::{Method, Response, StatusCode};
 use synod::Node;
 use synod::error::Outcome;
 use synod::services::entities::Principal;
-use synod_gateway::{TOKEN_PREFIX, TokenFile, is_other_scheme};
+use synod_http::internal::{TOKEN_PREFIX, TokenFile, is_other_scheme};
 use tokio::time::{sleep, timeout};
 
 use crate::auth::node_login::NodeLogin;

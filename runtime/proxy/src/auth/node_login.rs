@@ -9,7 +9,7 @@ use hyper::http::request::Parts;
 use serde_json::{Value, json};
 use synod::Node;
 use synod::node::{Problem, Service};
-use synod_gateway::{TokenFile, token_hash};
+use synod_http::internal::{TokenFile, token_hash};
 
 use crate::login::jwt::JwtIssuer;
 use crate::login::key_sets::KeySets;

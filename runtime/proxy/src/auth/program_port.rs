@@ -14,7 +14,7 @@ use hyper::{Method, Request, Response, Version};
 use synod::Node;
 use synod::internal::actors::actor::{CallRules, CallerShare};
 use synod::services::entities::Principal;
-use synod_app::http::TokenEnd;
+use synod_app::internal::TokenEnd;
 use synod_macros::boxed;
 
 use crate::auth::identity::{ClientIdentity, check_login, error_response};

@@ -4,7 +4,7 @@
 //! A token file lists all its clients. So their names may contain a separator, and a text belongs to the longest name that fits.
 
 use hyper::StatusCode;
-use synod_gateway::TokenFile;
+use synod_http::internal::TokenFile;
 
 use crate::document::template::{Piece, Template, Variable, Variables};
 use crate::message::error::ProxyError;

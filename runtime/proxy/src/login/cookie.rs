@@ -1,6 +1,6 @@
 //! A token in a cookie. A browser also sends it with the requests of other sites' pages, so each request has its origin checked.
 
-use synod_app::http::is_allowed_origin;
+use synod_app::internal::is_allowed_origin;
 
 /// The cookie of one issuer.
 #[derive(Debug)]

@@ -10,7 +10,7 @@ use synod::env::Env;
 use synod::internal::storage::{read_page, write_page};
 use synod_discovery::outbound::http::{fetch, parse_url};
 use synod_discovery::outbound::tls::client_config;
-use synod_gateway::token_hash;
+use synod_http::internal::token_hash;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 

@@ -10,7 +10,7 @@ use synod::Node;
 use synod_app::Feature;
 use synod_discovery::config::ConfigCentre;
 use synod_discovery::registry::Registry;
-use synod_gateway::Route;
+use synod_http::Route;
 use synod_macros::boxed;
 
 use crate::mesh::issuer::{AuthorityFiles, MeshIssuer};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use synod::Wire;
 use synod_discovery::registry::{Health, Instance};
-use synod_gateway::token_hash;
+use synod_http::internal::token_hash;
 
 use crate::document::mesh_names::MESH_TAG;
 use crate::mesh::rules::WrittenRule;

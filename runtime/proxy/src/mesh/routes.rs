@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use synod_discovery::config::ConfigCentre;
 use synod_discovery::registry::{Check, Health, Instance, Registry, RegistryError, ServiceFollower};
-use synod_gateway::{HttpError, HttpResult, Right, Route, RouteRequest};
+use synod_http::{HttpError, HttpResult, Right, Route, RouteRequest};
 use tokio::time::sleep;
 
 use crate::document::mesh_names::{GATEWAY, MESH_TAG, check_caller_name, check_service_name};

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use synod::actix::{Actor, Context, Handler, Message};
 use synod::node::Service;
 use synod::{Node, Remote, Wire, interface};
-use synod_gateway::HttpResult;
+use synod_http::HttpResult;
 use tokio::time::Instant;
 
 use crate::document::mesh_names::check_caller_name;

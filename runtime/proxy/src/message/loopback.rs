@@ -6,7 +6,7 @@ use hyper::header::HOST;
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
 use hyper::{HeaderMap, Version};
-use synod_gateway::is_proxy_header;
+use synod_http::internal::is_proxy_header;
 
 /// An extension of a request that came over loopback and through no proxy.
 #[derive(Clone, Copy, Debug)]

@@ -8,7 +8,7 @@ use hyper::header::{HOST, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
 use synod_discovery::calls::{CallOptions, ServiceClient};
-use synod_gateway::{HttpError, HttpResult, Right, Route, RouteRequest};
+use synod_http::{HttpError, HttpResult, Right, Route, RouteRequest};
 
 use crate::auth::identity::Authentication;
 use crate::document::matcher::{Candidate, Mismatch};

@@ -2,7 +2,7 @@
 
 use hyper::Response;
 use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, EXPIRES, HeaderMap, HeaderValue, VARY};
-use synod_app::http::private_caching;
+use synod_app::internal::private_caching;
 
 use crate::auth::identity::Authentication;
 use crate::document::route::ProxyRoute;

@@ -12,10 +12,10 @@ use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode, Version};
 use synod::internal::actors::actor::CallerShare;
 use synod::services::entities::LiveReadError;
-use synod_app::live::{
+use synod_app::internal::{
     EVENT_HEADERS, EventRead, EventStream, LAST_EVENT_ID, ReadFailure, check_names, query_pairs,
 };
-use synod_gateway::ConnectionLimit;
+use synod_http::internal::ConnectionLimit;
 
 use crate::auth::identity::Authentication;
 use crate::document::matcher::Candidate;

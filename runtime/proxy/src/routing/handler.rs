@@ -14,8 +14,7 @@ use hyper::{Method, Request, Response, StatusCode, Uri};
 use synod::Node;
 use synod::internal::telemetry::TraceSpan;
 use synod::protocols::prng::Prng;
-use synod_app::ServingProbe;
-use synod_app::live::EventRead;
+use synod_app::internal::{EventRead, ServingProbe};
 use synod_discovery::calls::CallOptions;
 use tokio::sync::watch;
 
@@ -381,7 +380,7 @@ fn no_route(handler: &RouteHandler, live: &LiveTable, allowed: &[&Method]) -> (R
     allowed.dedup();
     let (allowed, cause) = (allowed.join(", "), "no_route");
     // A start hook may still set default routes, or has just done so.
-    let is_early = || synod_app::is_starting(&handler.node) || !handler.table().0.routes.is_empty();
+    let is_early = || synod_app::internal::is_starting(&handler.node) || !handler.table().0.routes.is_empty();
     let starting = (live.routes.is_empty() && is_early()).then_some("the node is still starting");
     let error = if let Some(obstacle) = live.source.obstacle().or(starting) {
         ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "routes_not_loaded", obstacle)

@@ -10,7 +10,7 @@ use synod::Node;
 use synod::internal::actors::actor::counted_address;
 use synod::internal::telemetry::HistogramFamily;
 use synod::telemetry::{Counter, CounterFamily, Histogram, Labels};
-use synod_gateway::{FailingRoutes, RequestLoad};
+use synod_http::internal::{FailingRoutes, RequestLoad};
 use tokio::time::Instant;
 
 use crate::document::route::ProxyRoute;

@@ -18,7 +18,8 @@ use synod::services::entities::ClusterEntities;
 use synod::services::members::Cluster;
 use synod_discovery::config::{ConfigCentre, Document, DocumentError, LiveConfig};
 use synod_discovery::registry::Registry;
-use synod_gateway::{ConnectionLimit, HttpError, HttpResult, TokenFile};
+use synod_http::internal::{ConnectionLimit, TokenFile};
+use synod_http::{HttpError, HttpResult};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -279,7 +280,7 @@ impl Routing {
         let mut tables = self.tables.subscribe();
         loop {
             let (live, mut pause) = (tables.borrow_and_update().clone(), POLL_INTERVAL);
-            if let Some(node) = cluster.node().filter(|node| !synod_app::is_starting(node)) {
+            if let Some(node) = cluster.node().filter(|node| !synod_app::internal::is_starting(node)) {
                 let found = program_check::problems(&node, &live).await;
                 if self.follow_renames() {
                     sleep(POLL_INTERVAL).await;

@@ -16,7 +16,7 @@ use hyper::header::{CONNECTION, CONTENT_LENGTH, HOST, HeaderValue};
 use hyper::service::Service;
 use hyper::upgrade::OnUpgrade;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, Version};
-use synod_app::public_port::PortDrain;
+use synod_app::internal::public_port::PortDrain;
 
 use crate::mesh::certificate::ServiceCertificate;
 use crate::message::body::{Body, FrameResult};

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use hyper::HeaderMap;
 use hyper::header::{FORWARDED, HOST, HeaderName, HeaderValue};
 use hyper::http::uri::Authority;
-use synod_app::TrustedProxies;
+use synod_app::internal::TrustedProxies;
 
 use crate::message::error::ProxyError;
 use crate::message::scheme::X_FORWARDED_PROTO;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use synod_gateway::ReloadingTls;
+use synod_http::internal::ReloadingTls;
 use tokio_rustls::TlsAcceptor;
 
 use crate::settings::{ProxySettings, SettingFault};

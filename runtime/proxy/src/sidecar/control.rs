@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_app::cli::failure::Failure;
+use synod_commands::failure::Failure;
 use synod_discovery::registry::Health;
 use tokio::time::{sleep, timeout};
 

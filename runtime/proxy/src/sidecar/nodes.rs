@@ -6,8 +6,8 @@ use std::time::Duration;
 use rcgen::KeyPair;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use synod_app::cli::connection::Connection;
-use synod_app::cli::failure::Failure;
+use synod_commands::connection::Connection;
+use synod_commands::failure::Failure;
 use tokio::task::spawn_blocking;
 use ureq::Agent;
 

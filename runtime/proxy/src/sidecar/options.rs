@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, value_parser};
-use synod_app::cli::connection::Connection;
-use synod_app::cli::duration::seconds;
+use synod_commands::connection::Connection;
+use synod_commands::duration::seconds;
 use synod_discovery::registry::Check;
 
 use crate::document::mesh_names::check_service_name;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hyper::{HeaderMap, Request, Response, StatusCode};
 use synod_discovery::calls::CallOptions;
-use synod_gateway::{is_own_host, is_own_page};
+use synod_http::internal::{is_own_host, is_own_page};
 
 use crate::message::body::Body;
 use crate::message::error::ProxyError;

@@ -15,9 +15,9 @@ use hyper::http::request::Parts;
 use hyper::{Request, Response, StatusCode};
 use synod::internal::telemetry::TraceSampler;
 use synod::telemetry::Metrics;
-use synod_app::cli::ends::{Ends, Input};
-use synod_app::cli::failure::Failure;
-use synod_app::process::run_without_node;
+use synod_app::internal::run_without_node;
+use synod_commands::ends::{Ends, Input};
+use synod_commands::failure::Failure;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 

@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use synod_app::cli::failure::Failure;
+use synod_commands::failure::Failure;
 
 use crate::mesh::certificate::{ServiceCertificate, certificates};
 use crate::mesh::messages::SidecarView;

@@ -20,7 +20,8 @@ use synod::services::entities::{
     Entities, IdempotencyError, NodeEntities, RawWorkflow, WorkflowError, WorkflowStatus,
 };
 use synod_discovery::calls::Failure;
-use synod_gateway::{HttpError, LoadShedder, token_hash, workflow_status_json};
+use synod_http::HttpError;
+use synod_http::internal::{LoadShedder, token_hash, workflow_status_json};
 use tokio::time::{Instant, timeout_at};
 
 use crate::document::route::ProxyRoute;

@@ -6,7 +6,7 @@ use serde_json::json;
 use synod::internal::entities::{GatewayAccess, RawIndexQuery};
 use synod::internal::wire::JsonForm;
 use synod::services::entities::IndexError;
-use synod_app::live::query_pairs;
+use synod_app::internal::query_pairs;
 use tokio::time::Instant;
 
 use crate::document::route::ProxyRoute;

@@ -5,8 +5,8 @@ use hyper::header::ACCEPT;
 use hyper::http::request::Parts;
 use synod::internal::entities::RawLiveRead;
 use synod::internal::wire::JsonForm;
-use synod_app::live::{EventRead, ReadFailure};
-use synod_gateway::accepts_events;
+use synod_app::internal::{EventRead, ReadFailure};
+use synod_http::internal::accepts_events;
 use tokio::time::Instant;
 
 use crate::document::live_keys::LiveMode;

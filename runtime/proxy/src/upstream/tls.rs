@@ -6,7 +6,7 @@ use hyper::StatusCode;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use synod_discovery::outbound::tls::{client_config, failure_reason};
-use synod_gateway::token_hash;
+use synod_http::internal::token_hash;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 

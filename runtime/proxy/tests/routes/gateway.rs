@@ -9,7 +9,7 @@ use synod::transport::{PeerName, Role};
 use synod_app::Feature;
 use synod_discovery::config::{ConfigCentre, Document, DocumentError, WriteOptions};
 use synod_discovery::registry::{Instance, Registry};
-use synod_gateway::token_hash;
+use synod_http::internal::token_hash;
 use synod_proxy::{Proxy, ROUTES_DOCUMENT, RouteTable};
 use synod_testkit::{eventually, soon};
 use tempfile::TempDir;

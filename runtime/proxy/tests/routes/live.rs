@@ -8,7 +8,7 @@ use synod::prelude::*;
 use synod::services::entities::{Collection, Principal};
 use synod::sim::SimCluster;
 use synod_app::App;
-use synod_app::live::{EventRead, EventStream, ReadFailure};
+use synod_app::internal::{EventRead, EventStream, ReadFailure};
 use synod_testkit::eventually;
 
 use super::gateway::{Gateway, completed, run_with};
@@ -354,7 +354,7 @@ fn a_read_ends_when_its_token_leaves_the_file_or_gets_another_name() {
             sources.push(source);
         }
         let file = gateway.directory.path().join("tokens.toml");
-        let [old, new] = ["bob", "new"].map(synod_gateway::token_hash);
+        let [old, new] = ["bob", "new"].map(synod_http::internal::token_hash);
         let text = std::fs::read_to_string(&file).unwrap().replace(&old, &new).replace("'ann'", "'eve'");
         std::fs::write(file, text).unwrap();
         for mut source in sources {
@@ -449,6 +449,6 @@ fn a_gateway_without_files_serves_the_client_for_browsers() {
 
 #[test]
 fn a_cursor_from_before_a_restore_is_gone_in_a_handler_too() {
-    let error = synod_gateway::HttpError::from(synod::services::entities::LiveReadError::Restored);
+    let error = synod_http::HttpError::from(synod::services::entities::LiveReadError::Restored);
     assert_eq!(actix_web::ResponseError::status_code(&error).as_u16(), 410);
 }

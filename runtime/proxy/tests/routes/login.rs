@@ -185,7 +185,7 @@ fn streams_tunnels_and_long_polls_end_with_their_token() {
             (open("file", "bob", "", STREAM).await, " 200 "),
         ];
         let [file, next] = ["tokens.toml", "next"].map(|name| gateway.directory.path().join(name));
-        let [old, new] = ["bob", "new"].map(synod_gateway::token_hash);
+        let [old, new] = ["bob", "new"].map(synod_http::internal::token_hash);
         std::fs::write(&next, std::fs::read_to_string(&file).unwrap().replace(&old, &new)).unwrap();
         std::fs::rename(next, file).unwrap();
         for ((mut client, mut instance), words) in ending {

@@ -4,4 +4,3 @@
 //! node runs, and what was taken out it removes (`controller`); nodes tell each other nothing else.
 
 pub use synod_cluster::groups::{GroupError, Groups, Listed};
-pub use synod_cluster::kv::GROUP_KEYS;

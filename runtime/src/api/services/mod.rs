@@ -1,7 +1,6 @@
-//! Services composed of protocols: thin typed handles over machines that a driver hosts.
+//! The services that nodes provide together: entities, replicated state machines, the map, locks, topics, queues and others.
 //!
-//! Each stands in a folder of its own, with its part of [`Node`](crate::Node), its errors, settings and metrics.
-//! It registers with [`Node::add_service`](crate::Node::add_service). The manual's page "Add a feature to synod" lists the steps for a new one.
+//! A service of your own implements [`Service`], and registers with [`Node::add_service`](crate::Node::add_service).
 
 pub mod backup;
 pub mod caches;

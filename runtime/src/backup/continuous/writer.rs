@@ -115,7 +115,7 @@ impl<'a> SegmentWriter<'a> {
         let mut names = self.place_name.subscribe();
         loop {
             let name = names.borrow_and_update().clone();
-            let log = Arc::new(log_backup(&self.node, &name, options.clone()));
+            let log = Arc::new(log_backup(self.node, &name, options.clone()));
             *self.context.log.lock() = Some(log.clone());
             self.apply(WriterEvent::Named);
             tokio::select! {

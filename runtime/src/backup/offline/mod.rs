@@ -12,5 +12,5 @@ mod tests;
 pub use recover::{MapFate, MapRemains, Remains};
 pub(crate) use recover::{recover, survey};
 pub(crate) use registers::recover_registers;
+pub use restore_cluster::RestoreOptions;
 pub(crate) use restore_cluster::restore_parts;
-pub use restore_cluster::{RestoreOptions, restore_cluster};

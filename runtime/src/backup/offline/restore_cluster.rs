@@ -111,18 +111,10 @@ impl RestoreOptions {
 
 /// Restores `backup` on the empty store of `own`. The `voters` found the first map and all groups. Blocks. `path` names the backup in errors.
 ///
+/// At a voter, it returns the name and N of each store with a ring.
+///
 /// # Errors
 /// One sentence on the backup, the options or the disk. The disk must not be used then.
-pub async fn restore_cluster(
-    store: &Store,
-    nodes: (&PeerName, &[PeerName]),
-    backup: (&mut dyn Read, &Path),
-    options: &RestoreOptions,
-) -> Result<(), AnyError> {
-    restore_parts(store, nodes, backup, options, &mut |_| Ok(())).await.map(drop)
-}
-
-/// As [`restore_cluster`]. At a voter, it returns the name and N of each store with a ring.
 pub(crate) async fn restore_parts(
     store: &Store,
     (own, voters): (&PeerName, &[PeerName]),

@@ -5,11 +5,11 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 
 use clap::Parser;
-use synod_app::cli::processes::{Place, prepare};
+use synod_app::internal::{NodeOptions, run_node};
 use synod_app::prelude::{Data, HttpResult, Node, Path};
-use synod_app::process::{NodeOptions, run_node};
 use synod_app::sockets::{Channel, SocketResponse, Upgrade};
-use synod_gateway::token_hash;
+use synod_commands::processes::{Place, prepare};
+use synod_http::internal::token_hash;
 use synod_proxy::{Login, Proxy, SignedIn, set_default_routes};
 use synod_testkit::{Ports, Process, Signal, child_arguments, http, test_as_child, until};
 use tempfile::TempDir;

@@ -7,7 +7,7 @@ use futures_util::FutureExt;
 use synod::internal::actors::actor::CallRules;
 use synod::services::entities::Principal;
 use synod_app::actix_web::{HttpMessage, HttpRequest};
-use synod_app::http::TokenEnd;
+use synod_app::internal::TokenEnd;
 use synod_app::prelude::*;
 use synod_app::sockets::{Socket, SocketConfig, SocketResponse, Upgrade};
 use tokio::time::sleep;

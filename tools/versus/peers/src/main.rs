@@ -4,12 +4,12 @@
 mod actix_local;
 // Files of `synod bench`: who is compared is measured alike.
 mod child;
-#[path = "../../../src/bench/closed_loop.rs"]
+#[path = "../../../lab/src/bench/closed_loop.rs"]
 mod closed_loop;
 mod command;
 mod erlang;
 mod kameo_remote;
-#[path = "../../../src/bench/latency.rs"]
+#[path = "../../../lab/src/bench/latency.rs"]
 mod latency;
 mod line;
 mod load;

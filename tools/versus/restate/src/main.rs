@@ -1,12 +1,12 @@
 //! Runs workflows of a few steps on three nodes of Restate and on three of synod, in turns, and prints one table.
 
 // Files of `synod bench`, so that both are measured alike.
-#[path = "../../../src/bench/closed_loop.rs"]
+#[path = "../../../lab/src/bench/closed_loop.rs"]
 mod closed_loop;
 mod cluster;
 mod command;
 mod connection;
-#[path = "../../../src/bench/latency.rs"]
+#[path = "../../../lab/src/bench/latency.rs"]
 mod latency;
 mod process;
 mod service;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
 use rustix::process::Signal;
-use synod_app::cli::processes::{Children, Place, Root, choose_http, choose_quic, last_words, prepare};
+use synod_commands::processes::{Children, Place, Root, choose_http, choose_quic, last_words, prepare};
 
 use crate::Failure;
 

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use synod::Node;
 use synod::driver::{Effected, Frozen, Host, Thaw, Thawed};
 use synod::env::{Clock, Env, Network, NetworkError, Open, Spawner};
+use synod::node::NodeOperations;
 use synod::protocols::Timestamp;
 use synod::protocols::log::{Body, Entries};
 use synod::protocols::raft::{Config, Raft};

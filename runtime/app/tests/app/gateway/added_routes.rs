@@ -9,7 +9,8 @@ use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use synod::node::Service;
 use synod::protocols::Outcome;
-use synod_gateway::{Config, HttpError, HttpResult, Right, Route, RouteRequest, token_hash};
+use synod_http::internal::token_hash;
+use synod_http::{Config, HttpError, HttpResult, Right, Route, RouteRequest};
 
 use super::node::Served;
 

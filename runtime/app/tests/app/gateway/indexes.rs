@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use synod::services::entities::NodeEntities;
-use synod::services::entities::{EntityOptions, IndexError, Kinds, Live};
-use synod_gateway::HttpError;
+use synod::services::entities::{EntityOptions, IndexError, Kinds, Live, NodeEntities};
+use synod_http::HttpError;
 
 use super::node::Served;
 

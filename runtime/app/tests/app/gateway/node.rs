@@ -8,14 +8,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use synod::Wire;
 use synod::node::Node;
-use synod::services::entities::NodeEntities;
 use synod::services::entities::{
-    Entity, EntityKind, EntityOptions, FeedBatch, Kinds, Live, Projection, Receive,
+    Entity, EntityKind, EntityOptions, FeedBatch, Kinds, Live, NodeEntities, Projection, Receive,
 };
 use synod::transport::{Address, Authority, PeerName, Validity};
-use synod_gateway::{Config, Gateway, Route, Shards, SnapshotTaken, Status, StepResult, Transacted};
-use synod_testkit::eventually;
-use synod_testkit::silent_address;
+use synod_http::internal::{Shards, SnapshotTaken, Status, StepResult, Transacted};
+use synod_http::{Config, Gateway, Route};
+use synod_testkit::{eventually, silent_address};
 use ureq::http::{Request, Response};
 use ureq::{Agent, Body};
 
@@ -551,7 +550,7 @@ async fn probes_and_pools_give_names_only_to_clients_with_a_right_to_them() {
     }
     let (directory, mut config) = (tempfile::tempdir().unwrap(), Config::loopback(0));
     let clients = [("all", ""), ("other", "entities/cart/")].map(|(name, prefix)| {
-        let hash = synod_gateway::token_hash(name);
+        let hash = synod_http::internal::token_hash(name);
         format!("[[client]]\nname = '{name}'\ntoken_sha256 = '{hash}'\nread = ['{prefix}']\n")
     });
     std::fs::write(config.tokens.insert(directory.path().join("tokens.toml")), clients.concat()).unwrap();
@@ -580,8 +579,10 @@ async fn probes_and_pools_give_names_only_to_clients_with_a_right_to_them() {
 #[actix_web::test]
 async fn a_condition_on_a_register_needs_the_right_to_read() {
     let (directory, mut config) = (tempfile::tempdir().unwrap(), Config::loopback(0));
-    let client =
-        format!("[[client]]\nname = 'w'\ntoken_sha256 = '{}'\nwrite = ['']", synod_gateway::token_hash("w"));
+    let client = format!(
+        "[[client]]\nname = 'w'\ntoken_sha256 = '{}'\nwrite = ['']",
+        synod_http::internal::token_hash("w")
+    );
     std::fs::write(config.tokens.insert(directory.path().join("tokens.toml")), client).unwrap();
     let served = Served::with(&directory.path().join("data"), &["only"], config).await;
     for method in ["PUT", "DELETE"] {

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use synod_gateway::{Config, Granted, token_hash};
+use synod_http::Config;
+use synod_http::internal::{Granted, token_hash};
 
 use super::node::Served;
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use synod::services::entities::NodeEntities;
-use synod::services::entities::{EntityOptions, Kinds, Live, StepError, Workflow};
-use synod_gateway::{Config, token_hash};
+use synod::services::entities::{EntityOptions, Kinds, Live, NodeEntities, StepError, Workflow};
+use synod_http::Config;
+use synod_http::internal::token_hash;
 
 use super::node::Served;
 

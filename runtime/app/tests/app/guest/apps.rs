@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{join_all, try_join_all};
-use synod_app::cli::processes::{Place, prepare};
 use synod_app::prelude::*;
+use synod_commands::processes::{Place, prepare};
 use synod_testkit::{Ports, TIMEOUT, http, soon};
 use tempfile::TempDir;
 use tokio::sync::oneshot;

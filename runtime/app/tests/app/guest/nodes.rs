@@ -7,8 +7,8 @@ use synod::services::backup::ClusterBackupOptions;
 use synod::services::kv::{Call, Put};
 use synod::services::transient::TransientOptions;
 use synod::transport::Role;
-use synod_app::cli::processes::{Place, prepare};
 use synod_app::prelude::*;
+use synod_commands::processes::{Place, prepare};
 use synod_testkit::{Ports, TIMEOUT, eventually, until};
 
 use super::program::{

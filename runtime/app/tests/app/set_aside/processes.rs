@@ -7,8 +7,8 @@ use std::time::Duration;
 use clap::Parser;
 use rustix::process::{Resource, Rlimit, setrlimit};
 use serde_json::Value;
-use synod_app::cli::processes::{Place, prepare};
-use synod_app::process::{NodeOptions, run_node};
+use synod_app::internal::{NodeOptions, run_node};
+use synod_commands::processes::{Place, prepare};
 use synod_testkit::{Ports, Process, Signal, child_arguments, http, test_as_child, until};
 use tempfile::TempDir;
 

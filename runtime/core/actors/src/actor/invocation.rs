@@ -13,7 +13,9 @@ use super::reference::ActorRef;
 use super::remote_message::RemoteMessage;
 use super::sending::ask::Ask;
 
-/// A message with its receiver. Await it for the answer, [`tell`](Self::tell) it, or [`send`](Self::send) it from an entity.
+/// A message with its receiver. Await it for the answer, [`tell`](Self::tell) it, or `send` it from an entity.
+///
+/// The trait `EntityCall` of the prelude has the methods for entities: `send`, `remind`, `idempotent`, `live` and `follow`.
 ///
 /// ```
 /// use std::time::Duration;

@@ -14,10 +14,10 @@ use crate::kv::{Kv, KvLimits, Map};
 use crate::members::founding::{has_lost_its_cluster, prepare};
 use crate::members::handle::Cluster;
 use crate::members::messages::{MapMembers, MembersReply};
+use crate::members::migration_check::check_migrated;
 use crate::members::saved_members::{SavedMembers, recall};
 use crate::members::server::ask as known_by;
 use crate::members::tasks::identification::check_first_map;
-use crate::members::upgrade::check_migrated;
 use crate::node::{Founders, KV, Node, Profile};
 use crate::replicated::{Group, ProgramChecks};
 use crate::service_error::ServiceError;
@@ -64,10 +64,8 @@ impl Cluster {
         Self::enter(node, Entry { founders, ..Entry::default() }).await
     }
 
-    /// Lets `node` join the cluster of the nodes that it reaches: [`NodeBuilder::join`] gives it their addresses. Waits until one of them
+    /// Lets `node` join the cluster of the nodes that it reaches: `NodeBuilder::join` gives it their addresses. Waits until one of them
     /// answers. After a restart it also finds the members that it knew before. A node without a directory can join, and founds nothing.
-    ///
-    /// [`NodeBuilder::join`]: crate::node::NodeBuilder::join
     ///
     /// # Errors
     /// [`ServiceError`]; the node is no member then.

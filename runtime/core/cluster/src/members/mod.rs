@@ -16,6 +16,7 @@ mod leader_drain;
 mod local_view;
 mod maintenance;
 mod messages;
+pub mod migration_check;
 mod own_reach;
 mod problems;
 mod recorded_parts;

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use synod_actors::actor::ActorSystem;
-use synod_actors::links::{ClusterIdentity, FormatLevel, MIGRATION_ADVICE};
+use synod_actors::links::{ClusterIdentity, FormatLevel};
 use synod_macros::boxed;
 use synod_transport::PeerName;
 use tokio::time::{Instant, sleep, timeout};
@@ -20,7 +20,6 @@ use crate::members::view::MemberState;
 use crate::node::Node;
 use crate::replicated::DEADLINE;
 use crate::row_requests::compare_and_set;
-use crate::service_error::ServiceError;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Maximum wait for the members to confirm the new level.
@@ -151,14 +150,6 @@ impl Cluster {
         let _late = timeout(SPREAD_TIMEOUT, until_level_is_spread(self.system())).await;
         Ok(())
     }
-}
-
-/// Refuses a cluster or entities on a directory that is too old. The start has refused it already if it has a cluster's identity.
-pub fn check_migrated(system: &ActorSystem) -> Result<(), ServiceError> {
-    if system.core.greetings.with(|admission| admission.origin().needs_migration) {
-        return Err(ServiceError::Settings(MIGRATION_ADVICE.to_owned()));
-    }
-    Ok(())
 }
 
 /// Shares the format level with the other hosts of entities, for a node without a cluster. The future stores it.

@@ -34,6 +34,9 @@ use crate::node::service::{Service, Services, Serving};
 
 /// One node of the cluster. Clones are the same node.
 ///
+/// Two traits of the prelude have further methods. `NodeEntities` has `entities_of`, `transact`, `projection` and `host_entities`.
+/// `NodeOperations` has `builder`, `client`, `start`, `verdict` and `backup_all`.
+///
 /// ```
 /// use synod::prelude::*;
 ///

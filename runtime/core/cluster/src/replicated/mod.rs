@@ -20,7 +20,6 @@ mod program_checks;
 mod proof;
 mod replay;
 mod request;
-pub(crate) mod restored_replica;
 mod routing;
 mod session_pool;
 mod state_encoding;

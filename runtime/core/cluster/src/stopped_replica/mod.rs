@@ -3,3 +3,4 @@
 pub mod at_rest;
 pub mod error;
 pub mod restore;
+mod restored_replica;

@@ -19,7 +19,7 @@ impl Cluster {
         Pools::of(self.system())
     }
 
-    /// The entities that this node hosts or reaches, as [`Node::entities`] gives them.
+    /// The entities that this node hosts or reaches, as [`Node::entities`](crate::NodeEntities::entities) gives them.
     pub fn entities(&self) -> Option<Arc<Entities>> {
         Pools::of(self.system())?.own()
     }

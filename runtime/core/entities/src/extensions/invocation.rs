@@ -34,7 +34,7 @@ impl<I: Accepts<M>, M: RemoteMessage> Invocation<I, M> {
     /// Watches a method that reads one ascending [page](crate::model::collections::range::RowRange::page) of a collection.
     ///
     /// Each page begins after the last row of the one before, so each row comes once. Only the first page may be empty.
-    /// A new row below the cursor ends the read with [`LiveReadError::Restored`], also if it comes while no reader is open.
+    /// A new row below the cursor ends the read with [`LiveReadError::Restored`](crate::LiveReadError::Restored), also if it comes while no reader is open.
     pub fn follow(self) -> LiveRead<M::Result> {
         following_read(self)
     }

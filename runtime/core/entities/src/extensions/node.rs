@@ -72,7 +72,7 @@ impl Node {
 
     /// Hosts entities of these kinds. Every host calls this after each start, with the same founders and kinds.
     ///
-    /// The shards begin on the `founders`. In a [`Cluster`], which the node has to enter first, they follow the members that host entities from
+    /// The shards begin on the `founders`. In a [`Cluster`](synod_cluster::members::Cluster), which the node has to enter first, they follow the members that host entities from
     /// then on, and start in the background. Without one they stay on the founders, and all hosts need the same number of shards at their first start.
     ///
     /// # Errors
@@ -89,7 +89,7 @@ impl Node {
 
     /// Hosts entities of these kinds in a named pool, which has its own hosts and shards. [`Node::host_entities`] hosts the pool `default`.
     ///
-    /// The node has to be in a [`Cluster`], and may host several pools. A kind belongs to its first pool for good. A new pool starts in the
+    /// The node has to be in a [`Cluster`](synod_cluster::members::Cluster), and may host several pools. A kind belongs to its first pool for good. A new pool starts in the
     /// background, once its `founders` have joined and all members are up and support pools. Until then, the node's readiness gives the reason.
     ///
     /// # Errors
@@ -121,7 +121,7 @@ impl Node {
 
     /// Reaches the entities of all pools without hosting any. It needs no founders or options, and may be called again.
     ///
-    /// A member enters its [`Cluster`] first. A client needs the address of one host of any pool.
+    /// A member enters its [`Cluster`](synod_cluster::members::Cluster) first. A client needs the address of one host of any pool.
     pub fn reach_pools(&self) -> Arc<Pools> {
         reach_pools(self)
     }

@@ -1,6 +1,6 @@
 //! The view of a shard that its region gives to a feature, such as workflows, idempotency keys or feeds.
 //!
-//! A feature owns its state, and reaches the shard only through this view. It imports nothing from `hosting`.
+//! A feature owns its state, and reaches the shard only through this view. It imports nothing from `host`.
 
 use std::rc::Rc;
 use std::sync::Arc;

@@ -103,7 +103,7 @@ impl Region {
         ticket.into_iter().for_each(|ticket| self.replies.in_flight.hold(letter.id, ticket));
         let sender = call.trace.map(TraceSpan::passing);
         let _entered = sender.as_ref().map(TraceSpan::enter);
-        self.bundle.writes_before = call.flags.asks_for_effect.then(writes_begun);
+        self.bundle.writes_before = call.flags.asks_for_effect.then(PossibleEffect::begun_on_thread);
         let message = SideMessage { origin: letter, entity: name, call: &call };
         match self.dispatch(message) {
             CallDispatch::Cut => self.cut(letter.id, name),

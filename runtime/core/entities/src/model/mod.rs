@@ -1,4 +1,4 @@
-//! What a program writes: entities, their collections and workflow steps, and the declarations of their kinds.
+//! The parts that a program writes: entities, their collections and workflow steps, and the declarations of their kinds.
 //!
 //! Nothing here sends a message to another node.
 

@@ -41,7 +41,7 @@ pub trait EntityKind: 'static {
     /// The client.
     type Ref: From<ActorRef<Self::Api>>;
 
-    /// The entity with this id, for [`Invocation::send`]. The client belongs to no node, so awaiting its calls fails with `Unbound`.
+    /// The entity with this id, for [`Invocation::send`](crate::EntityCall::send). The client belongs to no node, so awaiting its calls fails with `Unbound`.
     #[must_use]
     fn at(id: impl AsRef<str>) -> Self::Ref {
         ActorRef::entity(name::<Self>(id.as_ref()), None).into()
@@ -117,7 +117,7 @@ pub struct EntitiesOf<K> {
 
 /// The entities of a kind.
 pub(crate) fn entities_of<K: EntityKind>(node: &Node) -> Result<EntitiesOf<K>, ServiceError> {
-    check_reaches_entities(&node)?;
+    check_reaches_entities(node)?;
     Ok(EntitiesOf { system: node.system().clone(), kind: PhantomData })
 }
 
@@ -160,7 +160,7 @@ impl<E: Entity + EntityKind> Live<'_, E> {
         ActorRef::entity(self.turn.name.clone(), None).into()
     }
 
-    /// Cancels the reminder that [`Invocation::remind`] set for this message, which has no parameters.
+    /// Cancels the reminder that [`Invocation::remind`](crate::EntityCall::remind) set for this message, which has no parameters.
     pub fn cancel<M: RemoteMessage>(&mut self)
     where
         E: Receive<M>,

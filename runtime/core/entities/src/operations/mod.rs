@@ -1,4 +1,4 @@
-//! What an operator does with entities: inspect, back up, export, import, divide, recover and erase them.
+//! Lets an operator inspect, back up, export, import, divide, recover and erase entities.
 
 pub(crate) mod admin;
 pub(crate) mod backup;

@@ -1,4 +1,4 @@
-//! Reminders that are records until shortly before they are due, so that they take no memory. `hosting::reminder_scan` brings them back.
+//! Reminders that are records until shortly before they are due, so that they take no memory. `host::reminder_scan` brings them back.
 //!
 //! The state of `#:l/OWNER\nNAME` has the log time and the message, and an event has the date. The owner is an entity or a workflow's record.
 

@@ -35,7 +35,7 @@ use crate::routing::ruled_calls;
 /// How often the directory is read while messages wait for it, and otherwise.
 const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
 
-/// All pools of shards of a cluster, as one node reaches them. [`Node::reach_pools`] gives it.
+/// All pools of shards of a cluster, as one node reaches them. [`Node::reach_pools`](crate::NodeEntities::reach_pools) gives it.
 pub struct Pools {
     pub(crate) system: ActorSystem,
     cluster: Option<Cluster>,

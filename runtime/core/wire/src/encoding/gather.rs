@@ -48,6 +48,7 @@ pub struct ValueWriter<'a> {
 
 impl Gathered {
     /// How many bytes it is.
+    #[expect(clippy::len_without_is_empty, reason = "no caller asks")]
     pub fn len(&self) -> usize {
         self.size
     }

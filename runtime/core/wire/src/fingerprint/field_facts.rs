@@ -6,7 +6,7 @@ use synod_protocols::vec_map::VecMap;
 
 use super::schema_node::SchemaNode;
 
-/// Whether a field is written, with the words of [`FieldWriting`].
+/// Whether a field is written, with the words of `FieldWriting`.
 pub const WRITTEN: &str = "written";
 /// The name of a hand-written visitor.
 pub(crate) const VISITOR: &str = "visitor";

@@ -92,7 +92,7 @@ fn a_retry_is_recognised_after_its_route_has_become_strict() {
     serve(async |gateway| {
         let body = json!({ "seed": 0, "items": [{ "Slice": vec![1; 600] }] });
         // As a lax route of a gateway of release 0.4.0 sends it.
-        let key = synod_gateway::token_hash("k\n\nnone");
+        let key = synod_http::internal::token_hash("k\n\nnone");
         let pool = gateway.node.reach_pools().of_kind("shelf").await.unwrap();
         let limit = Duration::from_secs(60);
         let first = pin!(pool.call_once_with(

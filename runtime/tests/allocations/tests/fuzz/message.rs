@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use synod::internal::wire::DEPTH_LIMIT;
 use synod::protocols::log::{Body, Entries, Entry, Position, SnapshotMeta};
 use synod::protocols::raft::{AppendResult, Epoch, Message, Voice};
 use synod::protocols::{LogIndex, LogTime, NodeId, Term};
-use synod::wire::{DEPTH_LIMIT, Form, decode, encode};
+use synod::wire::{Form, decode, encode};
 
 use crate::fuzz::target::{Target, Verdict, unsealed};
 

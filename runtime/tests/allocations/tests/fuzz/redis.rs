@@ -6,7 +6,7 @@ use crate::fuzz::target::{Target, Verdict, unsealed};
 use parser::{Parser, Request, RequestLimits};
 
 // The parser is private to the gateway, and needs nothing else of it.
-#[path = "../../../../gateway/src/redis/protocol/parser.rs"]
+#[path = "../../../../http/redis/src/protocol/parser.rs"]
 mod parser;
 
 pub(crate) const TARGET: Target =

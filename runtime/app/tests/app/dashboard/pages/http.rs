@@ -5,7 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use serde_json::Value;
-use synod_gateway::{Config, Gateway, HttpResult, Right, Route, RouteRequest, token_hash};
+use synod_http::internal::token_hash;
+use synod_http::{Config, Gateway, HttpResult, Right, Route, RouteRequest};
 use ureq::Agent;
 use ureq::http::Response;
 
@@ -84,7 +85,7 @@ fn files(folder: &Path, path: &str) -> Vec<(String, String)> {
 #[test]
 fn the_files_need_no_token_and_forbid_foreign_content() {
     without_majority(Vec::new(), |client| {
-        let mut files = files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../dashboard/ui"), "/ui");
+        let mut files = files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../http/dashboard/ui"), "/ui");
         let (_, index) = files.iter().find(|(path, _)| path == "/ui/index.html").unwrap().clone();
         files.extend(["/ui", "/ui/"].map(|path| (path.to_owned(), index.clone())));
         for (path, text) in files {

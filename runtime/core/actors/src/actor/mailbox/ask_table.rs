@@ -1,7 +1,7 @@
 //! The local asks that wait for an actor's answer, with their deadlines, wakers and results. Part of the actor's mailbox.
 //!
 //! No timer per ask, no channel and no memory of its own: entering one costs what appending its message to the mailbox costs. Who finds out
-//! that a deadline has passed is the node's sweeper. Asks over a link stand in `cluster::Pending`.
+//! that a deadline has passed is the node's sweeper. Asks over a link stand in `links::requests::pending`.
 
 use std::num::NonZeroU32;
 use std::sync::Arc;

@@ -22,7 +22,7 @@ pub(crate) struct FeedOptions {
 }
 
 impl Kinds {
-    /// Keeps the latest events of a kind for [projections](synod_cluster::node::Node::projection): 256 MiB, divided among the shards.
+    /// Keeps the latest events of a kind for [projections](crate::NodeEntities::projection): 256 MiB, divided among the shards.
     #[must_use]
     pub fn with_feed(self, kind: &str) -> Self {
         self.change_feed(kind, |_| ())

@@ -9,7 +9,7 @@ use crate::features::feeds::offset::FeedOffset;
 use crate::features::feeds::reader::{EncodedBatch, FeedReader};
 use crate::model::entity::Entity;
 
-/// Applies the feed of one kind to a read side, such as a table in a database. [`Node::projection`](synod_cluster::node::Node::projection) runs it.
+/// Applies the feed of one kind to a read side, such as a table in a database. [`Node::projection`](crate::NodeEntities::projection) runs it.
 ///
 /// Each shard's owner calls it with one batch at a time, on the shard's thread, so it must not block. After an error, a panic or 60 s, the owner
 /// waits, calls [`offset`](Projection::offset), and goes on from there. A call is dropped when its node loses the shard.

@@ -16,7 +16,7 @@ use crate::features::live::raw_read::RawLiveRead;
 use crate::features::live::update::LiveUpdate;
 use crate::model::collections::page::RowCursor;
 
-/// The answer of an entity's method, now and whenever it differs. [`Invocation::live`] and [`Invocation::follow`] give it.
+/// The answer of an entity's method, now and whenever it differs. [`Invocation::live`](crate::EntityCall::live) and [`Invocation::follow`](crate::EntityCall::follow) give it.
 ///
 /// Each answer is committed, and not older than the one before. The stream waits while the entity has no host.
 /// It ends after an error, and after an `Err` of the method.

@@ -73,7 +73,7 @@ pub(crate) fn transact<T: Transactable>(node: &Node, messages: T) -> Transaction
 }
 
 impl<T: Transactable> Transaction<T> {
-    /// As [`Node::transact`], from the node to which the references belong.
+    /// As [`Node::transact`](crate::NodeEntities::transact), from the node to which the references belong.
     pub fn new(messages: T) -> Self {
         Self { messages, options: TransactionOptions::default() }
     }

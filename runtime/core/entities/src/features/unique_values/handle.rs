@@ -118,7 +118,7 @@ impl<K: EntityKind<Api: EntityKind>> Unique<K> {
             let (_, copy) = stored(&message).map_err(UniqueError::not_executed)?;
             let change =
                 ClaimCalls(self.erased, self.erased.change(owner, Some(value), ClaimAction::Take), None);
-            match transact(&node, (to.invoke(copy), change)).await {
+            match transact(node, (to.invoke(copy), change)).await {
                 Err(error @ TransactionError::Refused(_)) if error.position() == Some(1) => {}
                 result => return Ok(result?.0),
             }
@@ -145,7 +145,7 @@ impl<K: EntityKind<Api: EntityKind>> Unique<K> {
         K::Api: Accepts<M>,
     {
         let change = self.change(owner_id(message.to.entity_name())?, None);
-        Ok(transact(&node, (message, change)).await?.0)
+        Ok(transact(node, (message, change)).await?.0)
     }
 
     /// The id of the entity that has the value. It waits for the claims of stored values, as [`Unique::claim`] does.

@@ -1,4 +1,4 @@
-//! The types that a program stores, and their differences from those of earlier programs. `schemas` has the JSON schemas of routes.
+//! The types that the kinds of a program store. `synod_wire::schema_changes` compares them with those of earlier programs.
 
 pub(crate) mod checked_kinds;
 pub(crate) mod collection_marks;

@@ -34,7 +34,7 @@ const CONCURRENT_MAX: usize = 64;
 /// How long a replica may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What [`Cluster::recover_shards`] does with shards of which no replica is left.
+/// What [`Cluster::recover_shards`](crate::ClusterEntities::recover_shards) does with shards of which no replica is left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WithoutReplica {

@@ -1,8 +1,0 @@
-//! Parsers for the parts of an HTTP request.
-
-pub(crate) mod body;
-pub(crate) mod deadline;
-pub(crate) mod group_path;
-pub(crate) mod key;
-pub(crate) mod precondition;
-pub(crate) mod query;
