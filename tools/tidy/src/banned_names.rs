@@ -25,8 +25,18 @@ const BANNED_OF_STD: [(&str, &str); 3] = [
     ("thread", "a machine has no thread"),
 ];
 
-/// The one file that may keep something per thread, once.
-const SCOPE: &str = "runtime/src/scope.rs";
+/// The files that may keep something per thread, each in one `thread_local!`. They hold the context of a synchronous call.
+const THREAD_LOCALS: [&str; 9] = [
+    "runtime/core/wire/src/scope.rs",
+    "runtime/core/telemetry/src/trace_context.rs",
+    "runtime/core/actors/src/actor/call_rules.rs",
+    "runtime/core/actors/src/actor_instances.rs",
+    "runtime/core/actors/src/overload/possible_effect.rs",
+    "runtime/core/actors/src/overload/request_mark.rs",
+    "runtime/core/actors/src/overload/thread_turn.rs",
+    "runtime/core/actors/src/wait_graph.rs",
+    "runtime/core/entities/src/limits/quarantine/thread_slot.rs",
+];
 /// The files of programs that may name an allocator, once.
 const PROGRAMS: [&str; 2] = ["runtime/cli/src/main.rs", "samples/shop/src/tuning.rs"];
 /// Hands out ports to all tests of a process, which takes global state.
@@ -60,21 +70,30 @@ fn check_purity(member: &Member, source: &Source, words: &[Word], found: &mut Ve
 }
 
 fn check_globals(source: &Source, words: &[Word], found: &mut Vec<Violation>) {
-    let allowed = if source.path == SCOPE { 1 } else { 0 };
+    let allowed = usize::from(THREAD_LOCALS.contains(&source.path.as_str()));
     let named = |name: &str| words.iter().filter(|word| word.name == name).collect::<Vec<_>>();
     let (statics, locals) = (named("static"), named("thread_local"));
     let allocators =
         if PROGRAMS.contains(&source.path.as_str()) { named("global_allocator").len() } else { 0 };
-    for word in statics.iter().skip(allowed.min(locals.len()) + allocators.min(1)) {
+    for word in statics.iter().skip(allowed * statics_of_thread_local(source) + allocators.min(1)) {
         found.push(Violation::new(&source.path, word.line, "static", "a node is a value: no static"));
     }
     for word in locals.iter().skip(allowed) {
-        let what = format!("the one thread-local stands in {SCOPE}");
+        let what = "a node is a value: only the files that tidy lists have a thread_local, once";
         found.push(Violation::new(&source.path, word.line, "static", what));
     }
     for word in named("lazy_static") {
         found.push(Violation::new(&source.path, word.line, "static", "a node is a value: no lazy_static"));
     }
+}
+
+/// The number of values in the file's first `thread_local!`.
+fn statics_of_thread_local(source: &Source) -> usize {
+    let tokens = source.file.items.iter().find_map(|item| match item {
+        syn::Item::Macro(it) if it.mac.path.is_ident("thread_local") => Some(it.mac.tokens.clone()),
+        _ => None,
+    });
+    words(tokens.unwrap_or_default()).iter().filter(|word| word.name == "static").count()
 }
 
 #[cfg(test)]
@@ -156,13 +175,14 @@ mod tests {
     }
 
     #[test]
-    fn the_one_thread_local_stands_in_scope() {
+    fn only_a_listed_file_has_a_thread_local() {
+        let wire = |file, text: &str| lines("runtime/core/wire", "synod-wire", file, text).len();
         let once = "thread_local! { static A: Cell<u32> = const { Cell::new(1) }; }";
-        let twice = "thread_local! { static A: u32 = 1; static B: u32 = 1; }";
-        assert!(lines("runtime", "synod", "scope.rs", once).is_empty());
-        assert_eq!(lines("runtime", "synod", "scope.rs", twice).len(), 1);
-        assert_eq!(lines("runtime", "synod", "scope.rs", &format!("{once}\n{once}")).len(), 2);
-        assert_eq!(lines("runtime", "synod", "scope.rs", "static A: u32 = 1;").len(), 1);
-        assert_eq!(lines("runtime", "synod", "lib.rs", once).len(), 2);
+        assert_eq!(wire("scope.rs", once), 0);
+        assert_eq!(wire("scope.rs", "thread_local! { static A: u32 = 1; static B: u32 = 1; }"), 0);
+        assert_eq!(wire("scope.rs", &format!("{once}\n{once}")), 2);
+        assert_eq!(wire("scope.rs", &format!("{once}\nstatic B: u32 = 1;")), 1);
+        assert_eq!(wire("scope.rs", "static A: u32 = 1;"), 1);
+        assert_eq!(wire("lib.rs", once), 2);
     }
 }

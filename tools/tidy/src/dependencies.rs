@@ -10,7 +10,7 @@ use crate::workspace::{Member, Violation, Workspace};
 #[derive(Debug)]
 pub(crate) struct CrateRules {
     pub(crate) package: &'static str,
-    /// A dev-dependency must have a lower layer.
+    /// Each dependency must have a lower layer.
     layer: u8,
     /// The workspace crates that it may use.
     internal: &'static [&'static str],
@@ -28,6 +28,22 @@ enum External {
 
 /// QUIC and certificates are the transport's, the encoding and the actors' tables are the runtime's.
 const OF_LOWER_LAYERS: &[&str] = &["quinn", "quinn-proto", "rcgen", "rmp-serde", "rmpv", "dashmap"];
+
+/// The crates that `synod` is made of. Each may use those of lower layers.
+const CORE: &[&str] = &[
+    "synod-macros",
+    "synod-protocols",
+    "synod-transport",
+    "synod-wire",
+    "synod-telemetry",
+    "synod-storage",
+    "synod-actors",
+    "synod-cluster",
+    "synod-entities",
+];
+
+/// What belongs to the transport, or to the crates above `synod`.
+const OUTSIDE_CORE: &[&str] = &["quinn", "quinn-proto", "rcgen", "rmpv", "actix-web", "clap"];
 
 /// Has no code and only unifies features. Every crate may depend on it, and it on every external crate.
 const FEATURES: &str = "synod-features";
@@ -84,106 +100,140 @@ pub(crate) const CRATES: &[CrateRules] = &[
         external: External::Only(&["syn", "quote", "proc-macro2"]),
     },
     CrateRules { package: "synod-tidy", layer: 0, internal: &[], external: External::Only(&[]) },
+    CrateRules { package: "synod-wire", layer: 1, internal: CORE, external: External::Except(OUTSIDE_CORE) },
     CrateRules {
-        package: "synod",
-        layer: 1,
-        internal: &["synod-macros", "synod-protocols", "synod-transport"],
-        external: External::Except(&["quinn", "quinn-proto", "rcgen", "rmpv", "actix-web", "clap"]),
+        package: "synod-telemetry",
+        layer: 2,
+        internal: CORE,
+        external: External::Except(OUTSIDE_CORE),
     },
     CrateRules {
-        package: "synod-gateway",
-        layer: 2,
+        package: "synod-storage",
+        layer: 3,
+        internal: CORE,
+        external: External::Except(OUTSIDE_CORE),
+    },
+    CrateRules {
+        package: "synod-actors",
+        layer: 4,
+        internal: CORE,
+        external: External::Except(OUTSIDE_CORE),
+    },
+    CrateRules {
+        package: "synod-cluster",
+        layer: 5,
+        internal: CORE,
+        external: External::Except(OUTSIDE_CORE),
+    },
+    CrateRules {
+        package: "synod-entities",
+        layer: 6,
+        internal: CORE,
+        external: External::Except(OUTSIDE_CORE),
+    },
+    CrateRules { package: "synod", layer: 7, internal: CORE, external: External::Except(OUTSIDE_CORE) },
+    CrateRules {
+        package: "synod-http",
+        layer: 8,
         internal: &["synod", "synod-macros"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
+        package: "synod-redis",
+        layer: 9,
+        internal: &["synod", "synod-macros", "synod-http"],
+        external: External::Except(OF_LOWER_LAYERS),
+    },
+    CrateRules {
+        package: "synod-commands",
+        layer: 9,
+        internal: &["synod", "synod-macros", "synod-http"],
+        external: External::Except(OF_LOWER_LAYERS),
+    },
+    CrateRules {
         package: "synod-discovery",
-        layer: 3,
-        internal: &["synod", "synod-macros", "synod-gateway"],
+        layer: 10,
+        internal: &["synod", "synod-macros", "synod-http"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "synod-dashboard",
-        layer: 4,
-        internal: &["synod", "synod-macros", "synod-gateway"],
+        layer: 11,
+        internal: &["synod", "synod-macros", "synod-http"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "synod-app",
-        layer: 5,
+        layer: 12,
         internal: &[
             "synod",
             "synod-macros",
-            "synod-gateway",
+            "synod-http",
             "synod-discovery",
             "synod-dashboard",
             "synod-traces",
+            "synod-redis",
+            "synod-commands",
         ],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "synod-traces",
-        layer: 4,
+        layer: 11,
         internal: &["synod"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "synod-proxy",
-        layer: 6,
-        internal: &["synod", "synod-macros", "synod-gateway", "synod-app", "synod-discovery"],
+        layer: 13,
+        internal: &["synod", "synod-macros", "synod-http", "synod-commands", "synod-app", "synod-discovery"],
         // It has rcgen, because the mesh's authority shares nothing with that of the links.
         external: External::Except(&["quinn", "quinn-proto", "rmp-serde", "rmpv", "dashmap"]),
     },
     CrateRules {
         package: "synod-store",
-        layer: 7,
-        internal: &["synod", "synod-macros", "synod-gateway", "synod-app"],
+        layer: 14,
+        internal: &["synod", "synod-macros", "synod-http", "synod-app"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "synod-bft",
-        layer: 6,
-        internal: &["synod", "synod-gateway", "synod-app"],
+        layer: 13,
+        internal: &["synod", "synod-http", "synod-app"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "auction",
-        layer: 8,
+        layer: 15,
         internal: &["synod-app", "synod-proxy"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "chat",
-        layer: 8,
+        layer: 15,
         internal: &["synod-app", "synod-proxy"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "hello",
-        layer: 8,
+        layer: 15,
         internal: &["synod-app"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "shop",
-        layer: 8,
+        layer: 15,
         internal: &["synod-app", "synod-proxy"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
-        package: "synod-cli-core",
-        layer: 8,
-        internal: &["synod", "synod-app"],
-        external: External::Except(OF_LOWER_LAYERS),
-    },
-    CrateRules {
         package: "synod-tools",
-        layer: 9,
+        layer: 16,
         internal: &[
             "synod",
-            "synod-gateway",
+            "synod-http",
             "synod-app",
-            "synod-cli-core",
+            "synod-commands",
             "synod-proxy",
             "synod-store",
             "synod-bft",
@@ -192,13 +242,14 @@ pub(crate) const CRATES: &[CrateRules] = &[
     },
     CrateRules {
         package: "synod-cli",
-        layer: 10,
+        layer: 17,
         internal: &[
             "synod",
-            "synod-gateway",
+            "synod-http",
             "synod-app",
-            "synod-cli-core",
+            "synod-commands",
             "synod-tools",
+            "synod-redis",
             "synod-dashboard",
             "synod-proxy",
             "synod-store",
@@ -208,31 +259,31 @@ pub(crate) const CRATES: &[CrateRules] = &[
     },
     CrateRules {
         package: "synod-app-samples",
-        layer: 8,
+        layer: 15,
         internal: &["synod-app"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "guest",
-        layer: 8,
+        layer: 15,
         internal: &["synod-app"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "synod-samples",
-        layer: 8,
-        internal: &["synod", "synod-gateway", "synod-bft"],
+        layer: 15,
+        internal: &["synod", "synod-http", "synod-bft"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "synod-compatible",
-        layer: 10,
+        layer: 17,
         internal: &["synod", "synod-app"],
         external: External::Except(OF_LOWER_LAYERS),
     },
-    CrateRules { package: "synod-tests", layer: 10, internal: &[], external: External::Only(&[]) },
-    CrateRules { package: "synod-allocations", layer: 10, internal: &[], external: External::Only(&[]) },
-    CrateRules { package: "synod-socket-tests", layer: 10, internal: &[], external: External::Only(&[]) },
+    CrateRules { package: "synod-tests", layer: 17, internal: &[], external: External::Only(&[]) },
+    CrateRules { package: "synod-allocations", layer: 17, internal: &[], external: External::Only(&[]) },
+    CrateRules { package: "synod-socket-tests", layer: 17, internal: &[], external: External::Only(&[]) },
 ];
 
 /// Checks the manifest of every member.
@@ -269,12 +320,16 @@ fn refusal(rules: &CrateRules, section: Section, package: &str) -> Option<String
     match (section, ours) {
         _ if package == FEATURES => None,
         (Section::Build, None) if rules.package == FEATURES => None,
+        // The examples in the API docs of its parts are written as a user writes them.
+        (Section::Dev, Some(_)) if package == "synod" && rules.internal == CORE => None,
         (Section::Dev, Some(other)) if other.layer >= rules.layer => {
             Some(format!("{} is tested with {package}, which is not in a lower layer", rules.package))
         }
         (Section::Dev, _) => None,
         (Section::Build, _) => Some(format!("{} has a build dependency, {package}", rules.package)),
-        (Section::Normal, Some(_)) if rules.internal.contains(&package) => None,
+        (Section::Normal, Some(other)) if rules.internal.contains(&package) && other.layer < rules.layer => {
+            None
+        }
         (Section::Normal, Some(_)) => Some(format!("{} may not depend on {package}", rules.package)),
         (Section::Normal, None) => match &rules.external {
             External::Only(allowed) if allowed.contains(&package) => None,
@@ -369,24 +424,31 @@ mod tests {
 
     #[test]
     fn gateway_cli_and_samples_reach_the_leaves_through_the_runtime() {
-        for package in ["synod-gateway", "synod-cli", "synod-samples"] {
+        for package in ["synod-http", "synod-cli", "synod-samples"] {
             for leaf in ["synod-protocols", "synod-transport", "synod-macros", "quinn", "rmp-serde"] {
                 let found = lines(package, &format!("[dependencies]\n{leaf} = \"1\""));
                 // Libraries take `#[boxed]` directly, so that it is no part of the runtime's API.
-                let is_allowed = (package, leaf) == ("synod-gateway", "synod-macros");
+                let is_allowed = (package, leaf) == ("synod-http", "synod-macros");
                 assert_eq!(found.len(), usize::from(!is_allowed), "{package} with {leaf}: {found:?}");
             }
         }
-        assert!(lines("synod-samples", "[dependencies]\nsynod = \"1\"\nsynod-gateway = \"1\"").is_empty());
-        assert_eq!(lines("synod-gateway", "[dependencies]\nsynod-cli = \"1\"").len(), 1);
+        assert!(lines("synod-samples", "[dependencies]\nsynod = \"1\"\nsynod-http = \"1\"").is_empty());
+        assert_eq!(lines("synod-http", "[dependencies]\nsynod-cli = \"1\"").len(), 1);
     }
 
     #[test]
     fn a_dev_dependency_points_down_and_may_be_any_outside_crate() {
         assert!(lines("synod-protocols", "[dev-dependencies]\nproptest = \"1\"").is_empty());
-        assert!(lines("synod-gateway", "[dev-dependencies]\nsynod-transport = \"1\"").is_empty());
+        assert!(lines("synod-http", "[dev-dependencies]\nsynod-transport = \"1\"").is_empty());
         assert_eq!(lines("synod-protocols", "[dev-dependencies]\nsynod = \"1\"").len(), 1);
         assert_eq!(lines("synod-protocols", "[build-dependencies]\ncc = \"1\"").len(), 1);
+    }
+
+    #[test]
+    fn a_part_of_synod_uses_only_lower_parts() {
+        assert!(lines("synod-cluster", "[dependencies]\nsynod-actors = \"1\"").is_empty());
+        assert_eq!(lines("synod-actors", "[dependencies]\nsynod-cluster = \"1\"").len(), 1);
+        assert_eq!(lines("synod-app", "[dependencies]\nsynod-cluster = \"1\"").len(), 1);
     }
 
     #[test]

@@ -10,25 +10,26 @@ use crate::workspace::{Member, Violation, is_for_tests};
 
 /// The files and folders that spawn only on a thread of the node, or in simulation.
 const ON_NODE_THREADS: [&str; 13] = [
-    "actor/handling/",
-    "actor/lifecycle/pump.rs",
-    "actor/lifecycle/spawn.rs",
-    "actor/recipient.rs",
-    "driver/",
-    "env.rs",
-    "node/drivers.rs",
-    "overload/thread_turn.rs",
-    "services/entities/feeds/runner.rs",
-    "services/entities/hosting/",
-    "services/entities/indexes/owned.rs",
-    "services/transient/",
-    "sim/",
+    "core/actors/src/actor/handling/",
+    "core/actors/src/actor/lifecycle/pump.rs",
+    "core/actors/src/actor/lifecycle/spawn.rs",
+    "core/actors/src/actor/recipient.rs",
+    "core/actors/src/env.rs",
+    "core/actors/src/overload/thread_turn.rs",
+    "core/cluster/src/driver/",
+    "core/cluster/src/node/drivers.rs",
+    "core/cluster/src/transient/",
+    "core/entities/src/features/feeds/runner.rs",
+    "core/entities/src/features/indexes/owned.rs",
+    "core/entities/src/host/",
+    "src/sim/",
 ];
 
 pub(crate) fn check(member: &Member, found: &mut Vec<Violation>) {
     for source in member.sources.iter().filter(|source| !source.is_test()) {
-        let Some(path) = source.path.strip_prefix("runtime/src/") else { continue };
-        if ON_NODE_THREADS.iter().any(|it| path.starts_with(it)) {
+        let Some(path) = source.path.strip_prefix("runtime/") else { continue };
+        let is_of_synod = path.starts_with("src/") || path.starts_with("core/");
+        if !is_of_synod || ON_NODE_THREADS.iter().any(|it| path.starts_with(it)) {
             continue;
         }
         let mut lines = SpawnLines(Vec::new());
@@ -71,11 +72,11 @@ mod tests {
     fn a_local_task_needs_the_spawner_or_a_listed_file() {
         let text = "//! A.\nfn a() { actix::spawn(f) }\nfn b() { s.start_at(0, || actix::spawn(f)) }";
         let found = violations(&Tree::of(&[
-            ("Cargo.toml", "[workspace]\nmembers = [\"runtime\"]"),
-            ("runtime/Cargo.toml", "[package]\nname = \"synod\""),
-            ("runtime/src/lib.rs", "//! A.\nmod env;\nmod node;"),
-            ("runtime/src/env.rs", text),
-            ("runtime/src/node.rs", text),
+            ("Cargo.toml", "[workspace]\nmembers = [\"runtime/core/actors\"]"),
+            ("runtime/core/actors/Cargo.toml", "[package]\nname = \"synod-actors\""),
+            ("runtime/core/actors/src/lib.rs", "//! A.\nmod env;\nmod node;"),
+            ("runtime/core/actors/src/env.rs", text),
+            ("runtime/core/actors/src/node.rs", text),
         ]));
         assert_eq!(found.len(), 1, "{found:?}");
         assert!(found[0].to_string().contains("node.rs:2: local-spawn"), "{found:?}");

@@ -7,7 +7,7 @@ mod banned_names;
 mod dependencies;
 mod file_contents;
 mod file_cycles;
-mod hosting_imports;
+mod host_imports;
 mod imports;
 mod links;
 mod local_spawns;
@@ -47,7 +47,7 @@ fn violations(tree: &Tree) -> Vec<Violation> {
         untested_targets::check(member, &modules, &mut found);
         let edges = imports::edges(member, &modules);
         protocol_imports::check(member, &edges, &mut found);
-        hosting_imports::check(member, &edges, &mut found);
+        host_imports::check(member, &edges, &mut found);
         local_spawns::check(member, &mut found);
         file_cycles::check(&edges, &mut found);
         module_cycles::check(&edges, &mut found);

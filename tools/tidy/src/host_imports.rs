@@ -3,19 +3,19 @@
 use crate::imports::Edge;
 use crate::workspace::{Member, Violation};
 
-const RULE: &str = "hosting-import";
-const ENTITIES: &str = "runtime/src/services/entities/";
+const RULE: &str = "host-import";
+const ENTITIES: &str = "runtime/core/entities/src/";
 /// The folder itself, the files that start regions, and the test kit, which hosts one entity.
-const IMPORTERS: [&str; 4] = ["hosting/", "node.rs", "control/local_replicas.rs", "testing/test_entity.rs"];
+const IMPORTERS: [&str; 4] = ["host/", "start.rs", "control/local_replicas.rs", "testing/test_entity.rs"];
 
 pub(crate) fn check(member: &Member, edges: &[Edge], found: &mut Vec<Violation>) {
     for edge in edges {
-        if is_in(&edge.to, "hosting/") && !IMPORTERS.iter().any(|it| is_in(&edge.from, it)) {
+        if is_in(&edge.to, "host/") && !IMPORTERS.iter().any(|it| is_in(&edge.from, it)) {
             let what = format!("imports {}: take a ShardTurn, and let the region call you", edge.to);
             found.push(Violation::new(&edge.from, edge.line, RULE, what));
         }
     }
-    for source in member.sources.iter().filter(|source| is_in(&source.path, "hosting/")) {
+    for source in member.sources.iter().filter(|source| is_in(&source.path, "host/")) {
         for item in &source.file.items {
             let syn::Item::Struct(item) = item else { continue };
             let open = item.fields.iter().filter(|field| item.ident == "Region" && !is_local(&field.vis));
@@ -46,21 +46,19 @@ mod tests {
 
     #[test]
     fn a_feature_sees_neither_the_region_nor_its_fields() {
-        let import = "//! A.\nuse super::hosting::region::Region;";
+        let import = "//! A.\nuse super::host::region::Region;";
         let region = "//! A.\npub struct Region {\npub(super) a: u8,\npub(crate) b: u8 }";
         let found = violations(&Tree::of(&[
-            ("Cargo.toml", "[workspace]\nmembers = [\"runtime\"]"),
-            ("runtime/Cargo.toml", "[package]\nname = \"synod\""),
-            ("runtime/src/lib.rs", "//! A.\nmod services;"),
-            ("runtime/src/services/mod.rs", "//! A.\nmod entities;"),
-            ("runtime/src/services/entities/mod.rs", "//! A.\nmod feeds;\nmod hosting;\nmod node;"),
-            ("runtime/src/services/entities/feeds.rs", import),
-            ("runtime/src/services/entities/node.rs", import),
-            ("runtime/src/services/entities/hosting/mod.rs", "//! A.\npub mod region;"),
-            ("runtime/src/services/entities/hosting/region.rs", region),
+            ("Cargo.toml", "[workspace]\nmembers = [\"runtime/core/entities\"]"),
+            ("runtime/core/entities/Cargo.toml", "[package]\nname = \"synod-entities\""),
+            ("runtime/core/entities/src/lib.rs", "//! A.\nmod feeds;\nmod host;\nmod start;"),
+            ("runtime/core/entities/src/feeds.rs", import),
+            ("runtime/core/entities/src/start.rs", import),
+            ("runtime/core/entities/src/host/mod.rs", "//! A.\npub mod region;"),
+            ("runtime/core/entities/src/host/region.rs", region),
         ]));
         assert_eq!(found.len(), 2, "{found:?}");
-        assert!(found[0].to_string().contains("feeds.rs:2: hosting-import"), "{found:?}");
-        assert!(found[1].to_string().contains("region.rs:4: hosting-import"), "{found:?}");
+        assert!(found[0].to_string().contains("feeds.rs:2: host-import"), "{found:?}");
+        assert!(found[1].to_string().contains("region.rs:4: host-import"), "{found:?}");
     }
 }
