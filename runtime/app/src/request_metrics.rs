@@ -17,6 +17,8 @@ use synod_http::HttpError;
 use synod_http::internal::{FailingRoutes, PanicMoment, RequestLoad, catch_panics, report_panic};
 use tokio::time::Instant;
 
+use crate::client_address::client_address;
+
 const CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
 const PORT: &str = "the program";
@@ -168,5 +170,24 @@ fn route_name(method: &Method, pattern: Option<String>) -> String {
 
 fn caller_of(request: &HttpRequest) -> Option<String> {
     let subject = request.extensions().get::<Principal>().map(|it| it.subject().to_owned());
-    subject.or_else(|| Some(counted_address(request.peer_addr()?.ip()).to_string()))
+    subject.or_else(|| Some(counted_address(client_address(request)?).to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use actix_web::test::TestRequest;
+
+    use super::*;
+    use crate::client_address::TrustedProxies;
+
+    #[test]
+    fn an_anonymous_caller_behind_a_trusted_proxy_has_its_own_address() {
+        let caller = |peer: &str| {
+            let trusted: TrustedProxies = serde_json::from_str(r#"["10.0.0.9"]"#).unwrap();
+            let request = TestRequest::default().peer_addr(peer.parse().unwrap()).app_data(trusted);
+            caller_of(&request.insert_header(("x-forwarded-for", "203.0.113.7")).to_http_request())
+        };
+        assert_eq!(caller("10.0.0.9:1").as_deref(), Some("203.0.113.7"));
+        assert_eq!(caller("10.0.0.8:1").as_deref(), Some("10.0.0.8"));
+    }
 }
