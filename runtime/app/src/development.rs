@@ -14,12 +14,12 @@ use synod::node::{NodeConfig, Override};
 use synod::protocols::small_code::SortCold;
 use synod::protocols::vec_map::VecMap;
 use synod::transport::PeerName;
-use synod_commands::ends::stop_requests_with;
 use synod_commands::failure::Failure;
 use synod_commands::output::{Form, print, print_json};
 use synod_commands::processes::{
     Children, Place, Root, choose_http, consecutive_http, last_words, prepare, quic_ports, quoted,
 };
+use synod_commands::stop_requests::stop_requests_with;
 use synod_commands::table::printable;
 
 use crate::app::App;

@@ -54,7 +54,7 @@ use captured_output as output;
 use mimalloc::MiMalloc;
 #[cfg(not(test))]
 use synod_commands::output;
-use synod_commands::{delimited, duration, ends, exit, failure, processes, restore, table, text};
+use synod_commands::{delimited, duration, exit, failure, processes, restore, stop_requests, table, text};
 
 /// A node's memory is taken on one thread and given back on another, which glibc's allocator pays for with a fifth of the puts.
 #[global_allocator]

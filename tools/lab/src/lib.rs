@@ -23,5 +23,5 @@ mod workloads;
 
 pub use command::{add_commands, run};
 pub(crate) use synod_commands::{client, delimited, duration, text};
-pub(crate) use synod_commands::{ends, failure, output, processes, table};
+pub(crate) use synod_commands::{failure, output, processes, stop_requests, table};
 pub use workloads::{Workload, Workloads};

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::de::DeserializeOwned;
 use synod::node::{NodeConfig, Override};
-use synod_commands::ends::Input;
 use synod_commands::failure::Failure;
+use synod_commands::stop_requests::Input;
 
 /// The options of a node beside `--config`.
 #[derive(Args, Debug)]

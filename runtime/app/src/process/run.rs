@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use futures_util::FutureExt;
 use synod::internal::wire::schema_changes::accepted_changes::WaivedChanges;
 use synod::services::entities::NodeEntities;
-use synod_commands::ends::{Ends, Input};
 use synod_commands::failure::Failure;
 use synod_commands::signals::ReloadSignals;
+use synod_commands::stop_requests::{Ends, Input};
 
 use crate::app::App;
 use crate::built_in::BUILT_IN;

@@ -12,10 +12,10 @@ use super::sample::{History, Sampler};
 use super::screen::Screen;
 use crate::duration::readable;
 use crate::duration::seconds;
-use crate::ends::stop_requests;
 use crate::failure::Failure;
 use crate::output::Form;
 use crate::processes::{CLUSTER, Children, Place, Root, consecutive_http, last_words, prepare, quic_ports};
+use crate::stop_requests::stop_requests;
 
 const TICK: Duration = Duration::from_secs(1);
 /// Until the cluster is ready there is more to see.

@@ -5,14 +5,14 @@
 //! | folder | job |
 //! |---|---|
 //! | `naming` | pools, placement keys, and the keys of rows |
-//! | `persistence` | the replicated state of a shard: journal, records, rows, outbox and snapshots |
+//! | `persistence` | the replicated state of a shard: journal, records, rows, outbox, reminders and snapshots |
 //! | `model` | what a program writes: entities, collections, kinds and workflow steps |
 //! | `messages` | what nodes send each other |
 //! | `routing` | the caller's side: finds a shard's host, and repeats a call until it is answered |
 //! | `limits` | the budgets of a host's memory and time, and the quarantine of code that blocks |
 //! | `features` | transactions, indexes, workflows, feeds, live reads, histories, jobs and unique values |
 //! | `operations` | inspection, backup, import, division, recovery and erasure |
-//! | `host` | the region, which runs a shard's entities on its leader and fires their reminders |
+//! | `host` | the region, which runs a shard's entities on its leader |
 //! | `control` | places shards on nodes, and keeps their files in order |
 //! | `start`, `extensions` | starts a pool, and adds the methods of entities to `Node` and others |
 //! | `testing` | entities and workflows without a node |

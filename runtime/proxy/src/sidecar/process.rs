@@ -16,8 +16,8 @@ use hyper::{Request, Response, StatusCode};
 use synod::internal::telemetry::TraceSampler;
 use synod::telemetry::Metrics;
 use synod_app::internal::run_without_node;
-use synod_commands::ends::{Ends, Input};
 use synod_commands::failure::Failure;
+use synod_commands::stop_requests::{Ends, Input};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 

@@ -8,7 +8,7 @@ use synod::actor::{Accepts, Interface, RemoteMessage};
 use synod::services::StateMachine;
 use synod_app::Feature;
 use synod_bft::{BftClient, BftFeature, Byzantine, ByzantineNode};
-use synod_commands::ends::Ends;
+use synod_commands::stop_requests::Ends;
 use synod_dashboard::topology;
 use synod_discovery::calls::{ActorClient, CallTarget, Dependency, Failure, ServiceClient};
 use synod_discovery::config::{ConfigCentre, LiveConfig};

@@ -27,9 +27,9 @@ use super::small_disk::{SmallDisk, enter_namespace};
 use super::workload::ChaosWorkload;
 use crate::check::{HistoryVerdict, Limits, judge};
 use crate::duration::seconds;
-use crate::ends::stop_requests;
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
+use crate::stop_requests::stop_requests;
 
 /// How long the cluster may take until it is well, at first and after the last fault.
 const TIMEOUT: Duration = Duration::from_secs(30);

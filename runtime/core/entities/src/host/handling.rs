@@ -16,7 +16,7 @@ use crate::features::shard_turn::{CallOrigin, CallOutcome, Changed, SideMessage,
 use crate::host::receipts::{is_keeping, refused};
 use crate::host::region::{HeldReply, HostContext, Region};
 use crate::host::region_parts::WriteShape;
-use crate::host::reminders::Validity;
+use crate::host::reminder_delivery::Validity;
 use crate::host::reply_batch::Ticket;
 use crate::host::side_messages::SideHandler;
 use crate::host::turn::run_turn;

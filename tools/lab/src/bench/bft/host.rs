@@ -8,8 +8,8 @@ use clap::Args;
 use synod::prelude::*;
 use synod_bft::ByzantineNode;
 
-use crate::ends::{Ends, Input};
 use crate::failure::Failure;
+use crate::stop_requests::{Ends, Input};
 use crate::test_keys::{test_key, test_roster};
 
 /// The name of both groups.

@@ -15,8 +15,8 @@ use crate::bench::entities::projection::LagRecorder;
 use crate::bench::entities::threads::ThreadOptions;
 use crate::bench::entities::workflows::Errand;
 use crate::bench::messaging::messages::SinkActor;
-use crate::ends::{Ends, Input};
 use crate::failure::Failure;
+use crate::stop_requests::{Ends, Input};
 
 /// The kind of the benchmark's entities.
 pub(crate) const TALLY: &str = "tally";

@@ -8,9 +8,9 @@ use synod::transport::AUTHORITY_FILE;
 
 use crate::bench::messaging::messages::{CLUSTER, ECHO, SPREAD, SinkActor};
 use crate::bench::messaging::topic;
-use crate::ends::{Ends, Input};
 use crate::failure::Failure;
 use crate::output::print;
+use crate::stop_requests::{Ends, Input};
 
 /// Answers `synod bench messaging`, which starts it.
 #[derive(Args, Debug)]
