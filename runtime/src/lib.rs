@@ -81,9 +81,10 @@
 //! | [`transport`] | QUIC, TLS and certificates |
 //! | [`wire`] | encoding of messages |
 //! | [`env`](mod@env) | clock, network and disk of a node, which a simulation replaces |
+//! | [`storage`] | the settings of a node's log |
 //! | [`telemetry`] | metrics, and the context of traces |
 //!
-//! This crate lists the public names of six crates below it, from `synod-wire` up to `synod-entities`. It adds only what needs all of them:
+//! This crate lists the public names of the crates below it, from `synod-wire` up to `synod-entities`. It adds only what needs all of them:
 //! starting a node, simulations, backups and the verdict on health.
 //!
 //! # Cargo features
@@ -113,7 +114,7 @@ extern crate self as synod;
 
 #[doc(hidden)]
 pub use actix;
-pub use api::{actor, cache, driver, env, error, node, services, telemetry, wire};
+pub use api::{actor, cache, driver, env, error, node, services, storage, telemetry, wire};
 pub use synod_cluster::node::Node;
 pub use synod_macros::{Remote, Wire, actor, entity, interface};
 pub use synod_protocols as protocols;

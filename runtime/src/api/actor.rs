@@ -60,10 +60,10 @@
 //! Actors share threads, so a handler must not block. Write an `async fn`, or move blocking work to `spawn_blocking`.
 
 pub use synod_actors::actor::{
-    Accepts, ActorRef, ActorSystem, Ask, Beyond, BondEnded, BondError, Callers, CloneMessage, CutOff,
-    DeadLetter, DeadLetterHook, Factory, Interface, Invocation, Limits, LookupError, NamedAsk, NamedRef,
-    Policy, Reason, Remote, RemoteMessage, RemoteValue, Restarts, Scope, Serves, Settings, SpawnError,
-    Spawned, StreamError, Streaming, Terminated, When,
+    Accepts, ActorRef, ActorSystem, Ask, Beyond, BondEnded, BondError, Callers, CallsWith, CloneMessage,
+    CutOff, DeadLetter, DeadLetterHook, Factory, Interface, Invocation, Limits, LookupError, NamedAsk,
+    NamedRef, Policy, Reason, Remote, RemoteMessage, RemoteValue, Restarts, Scope, Serves, Settings,
+    SpawnError, Spawned, StreamError, Streaming, Terminated, When,
 };
 pub use synod_actors::inbound::SystemError;
 pub use synod_actors::retry::Backoff;

@@ -7,5 +7,6 @@ pub mod env;
 pub mod error;
 pub mod node;
 pub mod services;
+pub mod storage;
 pub mod telemetry;
 pub mod wire;

@@ -76,14 +76,12 @@ pub(crate) async fn backup_all(
     options: ClusterBackupOptions,
 ) -> Result<ClusterBackup, BackupError> {
     let cluster = node.cluster().map_err(BackupError::of)?;
-    let header = ArchiveHeader {
-        id: Exports::new_id(node),
-        cluster: node.system().core.settings.cluster.clone(),
-        node: node.name().to_string(),
-        program: env!("CARGO_PKG_VERSION").to_owned(),
-        taken_ms: u64::try_from(node.env().clock.wall().as_millis()).unwrap_or(u64::MAX),
-        floor: 0,
-    };
+    let mut header = ArchiveHeader::default();
+    header.id = Exports::new_id(node);
+    header.cluster = node.system().core.settings.cluster.clone();
+    header.node = node.name().to_string();
+    header.program = env!("CARGO_PKG_VERSION").to_owned();
+    header.taken_ms = u64::try_from(node.env().clock.wall().as_millis()).unwrap_or(u64::MAX);
     let closure = closure_of(node).await?;
     let listing = list(node, &cluster, &options.skip).await?;
     let (mut encoder, first) = ArchiveEncoder::begin(&header);

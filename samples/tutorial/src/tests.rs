@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use synod_app::prelude::*;
 use synod_app::synod::services::entities::{TestEntity, WorkflowStatus};
 use synod_app::synod::sim::{SimCluster, for_each_seed};
 

@@ -1,8 +1,8 @@
-//! The storage of a node: a disk behind a trait, one write-ahead log for all machines, a keyed store, snapshots, and backup files.
+//! The storage of a node: a disk behind a trait, one write-ahead log for all its Raft groups, a keyed store, snapshots, and backup files.
 //!
 //! [`Store`] is the whole, and [`Log`], [`Keys`] and [`Snapshots`] are its parts.
 //!
-//! This crate never interprets a record, which is the business of the machine that wrote it, and never talks to another node.
+//! This crate never interprets a record, which is the business of the protocol that wrote it, and never talks to another node.
 //!
 //! Programs use it through the crate `synod`. Its other public items serve the crates of synod, and change in any release.
 #![allow(missing_docs)]

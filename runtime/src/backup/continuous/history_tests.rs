@@ -129,7 +129,9 @@ impl BackupPlace for ComputedPlace {
     fn get<'a>(&'a self, name: &'a str, _: u64) -> BoxFuture<'a, io::Result<Vec<u8>>> {
         self.requests.fetch_add(1, Ordering::Relaxed);
         let cluster = name.split('.').next().unwrap().to_owned();
-        let (_, beginning) = ArchiveEncoder::begin(&ArchiveHeader { cluster, ..ArchiveHeader::default() });
+        let mut header = ArchiveHeader::default();
+        header.cluster = cluster;
+        let (_, beginning) = ArchiveEncoder::begin(&header);
         Box::pin(ready(Ok(beginning.to_vec())))
     }
 

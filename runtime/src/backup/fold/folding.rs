@@ -185,7 +185,10 @@ impl BackupFold {
         // Nodes found a cluster only from backups with the same id.
         let id = stable_hash(&encode_body(&(base.id, &marks, floor, erasures.hash(), &report.stale)));
         report.other_clusters = other_clusters;
-        report.header = ArchiveHeader { id, taken_ms: marks.taken_ms, floor, ..base };
+        report.header = base;
+        report.header.id = id;
+        report.header.taken_ms = marks.taken_ms;
+        report.header.floor = floor;
 
         spool.flush().map_err(no_scratch)?;
         let (encoder, first) = ArchiveEncoder::begin(&report.header);
@@ -290,7 +293,8 @@ pub fn uncovered_parts(contents: &ArchiveContents) -> Vec<String> {
 impl ArchiveOutput<'_> {
     fn finish(mut self, contents: ArchiveContents) -> io::Result<()> {
         let parts = std::mem::take(&mut self.encoder.contents.parts);
-        self.encoder.contents = ArchiveContents { parts, ..contents };
+        self.encoder.contents = contents;
+        self.encoder.contents.parts = parts;
         self.out.write_all(&self.encoder.finish())?;
         self.out.flush()
     }

@@ -170,7 +170,8 @@ fn unpack(
     (&mut *backup).take(12).read_to_end(&mut beginning).map_err(unread)?;
     let mut backup = beginning.chain(backup);
     if !is_archive(backup.get_ref().0) {
-        let header = ArchiveHeader { floor: options.floor, ..ArchiveHeader::default() };
+        let mut header = ArchiveHeader::default();
+        header.floor = options.floor;
         store.restored().write((&header, &SectionHeader { part: first_map, section: 0 }), || {
             let mut chunk = Vec::new();
             (&mut backup).take(1 << 20).read_to_end(&mut chunk).map_err(unread)?;
@@ -184,7 +185,9 @@ fn unpack(
     let id =
         options.shards.iter().fold(id, |id, (pool, to)| id ^ stable_hash(format!("{pool}={to}").as_bytes()));
     let floor = options.floor.max(archive.header().floor);
-    let header = ArchiveHeader { id, floor, ..archive.header().clone() };
+    let mut header = archive.header().clone();
+    header.id = id;
+    header.floor = floor;
     while let Some(mut section) = archive.next_section()? {
         if options.keeps(&section.part) {
             if !options.shards.is_empty() && PoolName::is_backup_part(&section.part) {

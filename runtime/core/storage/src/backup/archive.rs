@@ -25,6 +25,7 @@ pub(super) mod kind {
 
 /// Where and when a backup of a whole cluster was taken.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct ArchiveHeader {
     /// A random number that names this backup.
     pub id: u64,
@@ -43,6 +44,7 @@ pub struct ArchiveHeader {
 
 /// The contents of a backup of a whole cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct ArchiveContents {
     /// Its parts, in the order of the file.
     pub parts: Vec<ArchivePart>,

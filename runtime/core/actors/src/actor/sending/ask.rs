@@ -268,5 +268,6 @@ fn log_failure(to: &Destination, id: &str, error: AskError) {
     if error.cause == Cause::Unbound {
         return tracing::warn!(actor = %to, id, error = format_args!("{error:#}"), "a call cannot be awaited here");
     }
-    tracing::debug!(actor = %to, id, error = format_args!("{error:#}"), "an ask has failed");
+    // The manual names this target.
+    tracing::debug!(target: "synod::actor::sending::ask", actor = %to, id, error = format_args!("{error:#}"), "an ask has failed");
 }
