@@ -2,8 +2,8 @@
 //!
 //! `Driver` is the only actor that drives protocols, with the only `match` over effects. One driver hosts all machines of a
 //! protocol, or several share them. Each turn takes everything that arrived, steps the machines concerned, sends one frame
-//! per peer and makes one write to the log; what has to wait for that write waits in the machine's [`synod_protocols::interpreter`]. Group commit follows:
-//! while one write is being made durable, the next one gathers.
+//! per peer and makes one write to the log. Each machine's [interpreter](crate::protocols::interpreter) holds back the messages that
+//! depend on that write. While the disk syncs one write, the driver collects the records for the next one.
 //!
 //! An application's own protocol is one `impl Protocol`: [`Node::host`](crate::Node::host) gives it disk, links and metrics, and a [`Host`] is
 //! needed only when it applies entries to something.

@@ -13,7 +13,7 @@ use crate::start::{NodeBuilder, StartError};
 /// Starts a [`Node`], and judges or backs up its cluster. The prelude imports it.
 #[ext(NodeOperations)]
 impl Node {
-    /// A node of `cluster` that is called `name`, to be told the rest.
+    /// A builder for the node `name` of `cluster`.
     pub fn builder(cluster: &str, name: &str) -> NodeBuilder {
         NodeBuilder::new(cluster, name, Role::Member)
     }

@@ -1,4 +1,4 @@
-//! Reading the certificates that a configuration names.
+//! Reads the certificates that a configuration names.
 
 use easy_ext::ext;
 use synod_cluster::node::TlsConfig;

@@ -23,7 +23,7 @@ pub(crate) fn read_identity(tls: &TlsConfig) -> Result<Identity, StartError> {
     Ok(identity)
 }
 
-/// Lets another certificate of this node, or other trusted authorities, take the place of those before, without losing a message:.
+/// Replaces the node's certificate or its trusted authorities. No message is lost.
 pub(crate) fn renew_identity(node: &Node, identity: &Identity) -> Result<(), RenewError> {
     node.system().transport().renew(identity)?;
     if let Some(certificates) = node.metrics().certificates() {

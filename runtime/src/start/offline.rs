@@ -43,7 +43,7 @@ pub struct RestingBackup {
     pub may_lack_the_end: bool,
 }
 
-/// Writes the state of a service that this node, which does not run, has in its directory to a file that must not be relied on before.
+/// Writes the state of one service from a stopped node's directory to a backup file.
 pub(crate) async fn back_up<S: StateMachine>(
     config: &NodeConfig,
     service: &str,
@@ -86,7 +86,7 @@ pub(crate) async fn back_up<S: StateMachine>(
     written
 }
 
-/// The service that runs a group, as this node, which does not run, knows the cluster's list of groups; `None` when the group is not in it.
+/// The service that runs a group, by the list of groups in a stopped node's directory. `None` if the list lacks the group.
 #[boxed]
 pub(crate) async fn service_of_group(
     config: &NodeConfig,

@@ -1,4 +1,4 @@
-//! Topics: what is published under a name reaches, once and without a promise, whoever subscribes to it at that moment, wherever.
+//! Topics: a publication goes to the current subscribers on all nodes. Each gets it at most once, and may miss it.
 
 mod error;
 mod exchange;

@@ -1,6 +1,6 @@
 //! [`Forward`]: the interface through which a node sends requests to the leader.
 //!
-//! Not tied to actors: whoever carries the requests implements [`Forward`], and gives them to the leader's [`Replica`](crate::replicated::Replica).
+//! It does not depend on actors. A carrier of requests implements [`Forward`], and passes them to the leader's [`Replica`](crate::replicated::Replica).
 
 use std::collections::BTreeSet;
 use std::future::ready;
