@@ -36,5 +36,5 @@ pub use recovery::{recover, restore};
 pub use seeds::{for_each_seed, seeds};
 pub use simulation::{Simulation, simulate, simulate_on};
 #[doc(hidden)]
-pub use synod_actors::links::Deaf;
+pub use synod_actors::links::LinkHolder;
 pub use trace::{Roll, Trace};

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use synod::internal::wire::{Call, Head};
 use synod::prelude::*;
-use synod::sim::Deaf;
+use synod::sim::LinkHolder;
 use synod::transport::memory::{MemoryTransport, Process};
 use synod::transport::{
     BulkReceiver, CloseReason, Config, Frames, Lane, Link, Peer, PeerName, Receiver, Refusal, Role,
@@ -36,7 +36,7 @@ impl Receiver for Raw {
     fn resumed(&self, _link: &Arc<dyn Link>) {}
 
     fn greeting(&self, peer: &PeerName) -> Vec<u8> {
-        Deaf::default().greeting(peer)
+        LinkHolder::default().greeting(peer)
     }
 
     fn returned(&self, _: &Arc<dyn Link>, _: Frames, _: Undelivered, reason: &CloseReason) {

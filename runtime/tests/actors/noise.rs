@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use synod::prelude::*;
 use synod::protocols::prng::Prng;
-use synod::sim::{Deaf, noise};
+use synod::sim::{LinkHolder, noise};
 use synod::transport::memory::{MemoryTransport, Process};
 use synod::transport::{Config, Lane, Peer, Role, Transport};
 use synod::wire::{Form, decode, encode};
@@ -16,8 +16,8 @@ use crate::actors::hostile::counted;
 use crate::actors::test_actors::*;
 use crate::actors::world::{World, address, linked, name, run};
 
-async fn connect(world: &World, to: &str) -> (Arc<Deaf>, Arc<MemoryTransport>) {
-    let mad = Arc::new(Deaf::default());
+async fn connect(world: &World, to: &str) -> (Arc<LinkHolder>, Arc<MemoryTransport>) {
+    let mad = Arc::new(LinkHolder::default());
     let peer = Peer { name: name("mad"), role: Role::Member, incarnation: 1 };
     let config = Config::lan("127.0.0.1:0".parse().expect("an address"));
     let process = Process { peer, cluster: "test".into(), seed: 1, config };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_actors::env::{Env, Open};
-use synod_actors::links::Deaf;
+use synod_actors::links::LinkHolder;
 use synod_protocols::Incarnation;
 use synod_protocols::prng::Prng;
 use synod_transport::{Address, Lane, Link, PeerName, Role};
@@ -29,7 +29,7 @@ pub(crate) fn start_faulty_member(cluster: &StudyCluster) {
 }
 
 async fn lie(cluster: StudyCluster, name: PeerName, env: Env, mut rng: Prng) {
-    let (simulation, deaf) = (&cluster.simulation, Arc::new(Deaf::default()));
+    let (simulation, deaf) = (&cluster.simulation, Arc::new(LinkHolder::default()));
     let open = Open {
         role: Role::Member,
         cluster: "study".to_owned(),

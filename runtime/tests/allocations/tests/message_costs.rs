@@ -19,7 +19,7 @@ use synod::prelude::*;
 use synod::protocols::Incarnation;
 use synod::protocols::prng::Prng;
 use synod::services::kv::{Call, Consistency, Put};
-use synod::sim::{Deaf, Medium, gossip, noise, simulate_on, unreachable_term};
+use synod::sim::{LinkHolder, Medium, gossip, noise, simulate_on, unreachable_term};
 use synod::transport::{Address, Lane, Metrics, Role};
 use synod::wire::{Form, decode, encode};
 use tokio::time::sleep;
@@ -242,7 +242,7 @@ fn a_large_answer_is_in_memory_once() {
 
 /// A member that says whatever comes to it to everybody, for as long as it lives; counts what its links took.
 async fn rave(simulation: Simulation, name: PeerName, env: Env, slot: u64, said: Rc<Cell<u64>>) {
-    let (mut prng, deaf) = (Prng::new(env.seed), Arc::new(Deaf::default()));
+    let (mut prng, deaf) = (Prng::new(env.seed), Arc::new(LinkHolder::default()));
     let bind = simulation.endpoint(&name, PORT).parse().expect("an address of the simulation");
     let (cluster, incarnation, receiver) = ("test".to_owned(), Incarnation(1), deaf.clone());
     let open = Open { name, role: Role::Member, cluster, incarnation, bind, seed: env.seed, receiver };

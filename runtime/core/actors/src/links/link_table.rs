@@ -387,16 +387,16 @@ mod tests {
 
     use super::*;
     use crate::links::dead_incarnations::NAMES_MAX;
-    use crate::links::deaf::Deaf;
+    use crate::links::link_holder::LinkHolder;
 
     fn name(text: &str) -> PeerName {
         PeerName::new(text).expect("a name")
     }
 
-    fn start(network: &Network, peer: Peer) -> (Arc<MemoryTransport>, Arc<Deaf>) {
+    fn start(network: &Network, peer: Peer) -> (Arc<MemoryTransport>, Arc<LinkHolder>) {
         let config = Config::lan(([127, 0, 0, 1], 0).into());
         let process = Process { peer, cluster: "test".into(), seed: 1, config };
-        let heard = Arc::new(Deaf::default());
+        let heard = Arc::new(LinkHolder::default());
         let spawn = |task| drop(tokio::task::spawn_local(task));
         (MemoryTransport::start(network, process, heard.clone(), spawn).expect("it starts"), heard)
     }

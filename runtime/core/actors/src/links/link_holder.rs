@@ -1,4 +1,4 @@
-//! [`Deaf`]: a peer for tests, which holds links open and handles nothing that arrives.
+//! [`LinkHolder`]: a peer for tests, which holds links open and handles nothing that arrives.
 
 use std::sync::Arc;
 
@@ -13,13 +13,13 @@ use synod_transport::{
 use crate::links::handshake::admission::{Admission, Origin};
 use crate::links::handshake::greetings::Greetings;
 
-/// Keeps the links that it is given, and hears nothing.
+/// Keeps its links open, and drops all that arrives on them.
 #[derive(Default)]
-pub struct Deaf {
+pub struct LinkHolder {
     links: Mutex<VecMap<PeerName, Arc<dyn Link>>>,
 }
 
-impl Deaf {
+impl LinkHolder {
     /// The links that are there.
     #[must_use]
     pub fn links(&self) -> Vec<Arc<dyn Link>> {
@@ -27,7 +27,7 @@ impl Deaf {
     }
 }
 
-impl Receiver for Deaf {
+impl Receiver for LinkHolder {
     fn connected(&self, link: Arc<dyn Link>) {
         self.links.lock().insert(link.peer().name.clone(), link);
     }
