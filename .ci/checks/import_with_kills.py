@@ -72,7 +72,7 @@ class Demo:
         importer.send_signal(signal.SIGCONT)
 
     def start_kv(self, verb: str, *addresses: str) -> None:
-        self.box.start_job(verb, [self.synod, "kv", "--addr", ",".join(addresses), verb, "rows.txt"])
+        self.box.start_job(verb, [self.synod, "kv", "--addr", ",".join(addresses), verb, "rows.txt", "--delimiter", ";"])
 
     def await_kv(self, verb: str, seconds: int) -> None:
         self.box.wait(verb, seconds)

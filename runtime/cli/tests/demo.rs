@@ -86,7 +86,7 @@ fn leader(rows: &[Value]) -> Option<&Value> {
 fn an_import_is_whole_although_leaders_are_killed() {
     let directory = tempfile::tempdir().unwrap();
     let rows: String =
-        (0..2000).map(|row| format!("{row:04};row {row};{}\n", "x".repeat(row % 100 * 400))).collect();
+        (0..2000).map(|row| format!("{row:04},row {row},{}\n", "x".repeat(row % 100 * 400))).collect();
     let file = directory.path().join("rows.txt");
     std::fs::write(&file, rows).unwrap();
     let file = file.to_str().unwrap().to_owned();

@@ -16,8 +16,8 @@ pub(crate) struct RowFile {
     ///
     /// The text is UTF-8, or UTF-16 with a byte order mark. Quotes around a field that needs none are not part of the value.
     pub(crate) file: std::path::PathBuf,
-    /// Character between fields, `\t` for a tab. Default: the one in a first line such as `sep=,`, or else the
-    /// semicolon, tab or comma that every row has outside of quotes. A file that can be read in two ways is refused.
+    /// Character between fields, `\t` for a tab. Default: the one in a first line such as `sep=;`, or else a comma.
+    /// A file that seems to have another one is refused.
     #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter)]
     pub(crate) delimiter: Option<char>,
 }
@@ -110,7 +110,11 @@ mod tests {
     type Found = (usize, String, String);
 
     fn rows(bytes: &[u8]) -> Result<Vec<Found>, (usize, String)> {
-        let (rows, _) = parse(bytes, None).map_err(|fault| (fault.line, fault.reason))?;
+        rows_by(bytes, Some(';'))
+    }
+
+    fn rows_by(bytes: &[u8], delimiter: Option<char>) -> Result<Vec<Found>, (usize, String)> {
+        let (rows, _) = parse(bytes, delimiter).map_err(|fault| (fault.line, fault.reason))?;
         let text = |value: Vec<u8>| String::from_utf8(value).unwrap();
         Ok(rows.into_iter().map(|row| (row.line, row.key, text(row.value))).collect())
     }
@@ -131,8 +135,8 @@ mod tests {
     #[test]
     fn what_spreadsheets_save_around_the_rows_is_no_row() {
         let wanted = [row(2, "1", "1,x"), row(5, "2", "2,y")];
-        assert_eq!(rows(b"sep=,\r\n1,x\r\n\r\n,,\r\n2,y\r\n,\r\n\r\n").unwrap(), wanted);
-        assert_eq!(rows(b"\xEF\xBB\xBF\"sep=,\"\n1,x\n\n \n2,y").unwrap(), wanted);
+        assert_eq!(rows_by(b"sep=,\r\n1,x\r\n\r\n,,\r\n2,y\r\n,\r\n\r\n", None).unwrap(), wanted);
+        assert_eq!(rows_by(b"\xEF\xBB\xBF\"sep=,\"\n1,x\n\n \n2,y", None).unwrap(), wanted);
         assert_eq!(rows(b"\n;;\n"), Ok(Vec::new()));
     }
 
@@ -160,19 +164,21 @@ mod tests {
     }
 
     #[test]
-    fn tabs_and_commas_separate_where_no_semicolon_does() {
-        assert_eq!(rows(b"a\t1\nb\t2;3\n").unwrap(), [row(1, "a", "a\t1"), row(2, "b", "b\t2;3")]);
-        assert_eq!(rows(b"a,1\nb,2\n").unwrap(), [row(1, "a", "a,1"), row(2, "b", "b,2")]);
-        assert_eq!(rows(b"1,\"red;blue\"\n").unwrap(), [row(1, "1", "1,red;blue")]);
+    fn commas_separate_unless_another_delimiter_is_named() {
+        let tabs = rows_by(b"a\t1\nb\t2;3\n", Some('\t'));
+        assert_eq!(tabs.unwrap(), [row(1, "a", "a\t1"), row(2, "b", "b\t2;3")]);
+        assert_eq!(rows_by(b"a,1\nb,2\n", None).unwrap(), [row(1, "a", "a,1"), row(2, "b", "b,2")]);
+        assert_eq!(rows_by(b"1,\"red;blue\"\n", None).unwrap(), [row(1, "1", "1,red;blue")]);
+        assert!(rows_by(b"a;1\n", None).is_err_and(|(_, reason)| reason.contains("--delimiter ';'")));
     }
 
     #[test]
     fn a_row_with_more_or_fewer_fields_is_taken_and_told() {
-        let (rows, uneven) = parse(b"a;1;x\nb;2\nc;3;x;y\n", None).unwrap();
+        let (rows, uneven) = parse(b"a;1;x\nb;2\nc;3;x;y\n", Some(';')).unwrap();
         assert_eq!(rows.len(), 3);
         let uneven = uneven.unwrap();
         assert_eq!((uneven.line, uneven.reason.split(',').next()), (2, Some("this row has 2 fields")));
-        assert_eq!(parse(b"a;1\n\nb;2\n", None).unwrap().1, None);
-        assert!(parse(b"Report;\n;\na;1\n", None).unwrap().1.is_some_and(|it| it.reason.contains("title")));
+        assert_eq!(parse(b"a;1\n\nb;2\n", Some(';')).unwrap().1, None);
+        assert!(parse(b"Report;\n;\na;1\n", Some(';')).unwrap().1.is_some_and(|it| it.reason.contains("title")));
     }
 }

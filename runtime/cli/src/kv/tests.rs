@@ -99,8 +99,8 @@ fn file(rows: &[u8]) -> (NamedTempFile, PathBuf) {
 fn an_import_survives_lost_answers_and_a_second_one_writes_nothing() {
     let written = Arc::default();
     let node = forgetful(&written);
-    let rows: String = (0..600).map(|row| format!("{row};x\n")).collect();
-    let (_file, path) = file(format!("{rows}A B/c;\u{e9};x\n").as_bytes());
+    let rows: String = (0..600).map(|row| format!("{row},x\n")).collect();
+    let (_file, path) = file(format!("{rows}A B/c,\u{e9},x\n").as_bytes());
     let path = path.to_str().unwrap();
     run(&["--addr", &node.address, "import", path]).unwrap();
     assert_eq!(written.load(Ordering::Relaxed), 601);
@@ -108,7 +108,7 @@ fn an_import_survives_lost_answers_and_a_second_one_writes_nothing() {
     run(&["--addr", &node.address, "verify", path]).unwrap();
     run(&["import", path, "--addr", &node.address]).unwrap();
     assert_eq!(written.load(Ordering::Relaxed), 601);
-    let (_file, path) = file(format!("{}0599;new\n", rows.replace("\n7;x\n", "\n7;y\n")).as_bytes());
+    let (_file, path) = file(format!("{}0599,new\n", rows.replace("\n7,x\n", "\n7,y\n")).as_bytes());
     run(&["import", path.to_str().unwrap(), "--addr", &node.address]).unwrap();
     assert_eq!(written.load(Ordering::Relaxed), 603, "what differs is written, and nothing else");
     run(&["--addr", &node.address, "verify", path.to_str().unwrap()]).unwrap();
@@ -117,8 +117,8 @@ fn an_import_survives_lost_answers_and_a_second_one_writes_nothing() {
 #[test]
 fn verify_fails_when_a_node_has_another_value() {
     let node = forgetful(&Arc::default());
-    let (_same, same) = file(b"a;1\nb;2\n");
-    let (_other, other) = file(b"a;1\nb;3\n");
+    let (_same, same) = file(b"a,1\nb,2\n");
+    let (_other, other) = file(b"a,1\nb,3\n");
     run(&["--addr", &node.address, "import", same.to_str().unwrap()]).unwrap();
     let refusal =
         run(&["--addr", &node.address, "verify", other.to_str().unwrap(), "--settle", "0.01"]).unwrap_err();
@@ -129,8 +129,8 @@ fn verify_fails_when_a_node_has_another_value() {
 fn a_row_that_is_refused_keeps_no_other_one_out() {
     let written = Arc::default();
     let node = forgetful(&written);
-    let rows: String = (0..100).map(|row| format!("{row};x\n")).collect();
-    let (_file, path) = file(format!("{rows}refused;x\nlast;x\n").as_bytes());
+    let rows: String = (0..100).map(|row| format!("{row},x\n")).collect();
+    let (_file, path) = file(format!("{rows}refused,x\nlast,x\n").as_bytes());
     let refusal = run(&["--addr", &node.address, "import", path.to_str().unwrap()]).unwrap_err();
     assert!(refusal.starts_with("1 of 102 rows") && refusal.ends_with("were not acknowledged"), "{refusal}");
     assert_eq!(written.load(Ordering::Relaxed), 101);
@@ -139,7 +139,7 @@ fn a_row_that_is_refused_keeps_no_other_one_out() {
 #[test]
 fn an_import_gives_up_when_no_node_serves_for_as_long_as_a_row_may_take() {
     let node = FakeNode::start(|_: &FakeRequest| FakeReply::Answer(503, Vec::new(), b"{}".to_vec()));
-    let rows: String = (0..60).map(|row| format!("{row};x\n")).collect();
+    let rows: String = (0..60).map(|row| format!("{row},x\n")).collect();
     let (_file, path) = file(rows.as_bytes());
     let path = path.to_str().unwrap();
     let refusal =

@@ -40,7 +40,7 @@ pub(crate) fn by_key(range: &Value) -> BTreeMap<String, (String, u64)> {
 
 fn row_file(path: &Path, rows: std::ops::Range<u32>) -> String {
     let text: String =
-        rows.map(|row| format!("{row:05};row {row};{}\n", "x".repeat(row as usize % 300))).collect();
+        rows.map(|row| format!("{row:05},row {row},{}\n", "x".repeat(row as usize % 300))).collect();
     fs::write(path, text).unwrap();
     path.to_str().unwrap().to_owned()
 }

@@ -3,9 +3,12 @@
 use std::borrow::Cow;
 use std::path::Path;
 
-use super::delimiter::{DELIMITERS, declaration};
+use super::delimiter::declaration;
 use crate::output::warn;
 use crate::text;
+
+/// The delimiters with which a spreadsheet fills the empty cells beside a column.
+const DELIMITERS: [char; 3] = [';', '\t', ','];
 
 /// The keys of a file's text. Warns if the file looks like a table with several columns.
 pub fn keys<'a>(file: &Path, text: &'a str) -> impl Iterator<Item = Cow<'a, str>> + use<'a> {

@@ -1,11 +1,11 @@
-//! Finds the character that separates the fields of a file. Where two of them give different first fields, the file is refused.
+//! Splits a table at its delimiter, which is a comma unless the user or the file names another. It never guesses one.
 
 use super::fields::{Record, records};
 use crate::table::{printable, shortened};
 use crate::text::TextError;
 
-/// The delimiters that are recognised, the most usual one first.
-pub(super) const DELIMITERS: [char; 3] = [';', '\t', ','];
+/// The delimiters that spreadsheets and databases write.
+const DELIMITERS: [char; 4] = [',', ';', '\t', '|'];
 /// How much of a field a message shows.
 const SHOWN: usize = 40;
 
@@ -18,77 +18,53 @@ pub struct Delimited<'a> {
 }
 
 impl<'a> Delimited<'a> {
-    /// Splits a text at the `given` delimiter, or else at that of a first line such as `sep=,`, or else at the one that its rows have.
+    /// Splits a text at the `given` delimiter, or else at that of a first line such as `sep=;`, or else at commas.
     ///
     /// # Errors
-    /// A quote that does not end, or two delimiters that both fit.
+    /// A quote that does not end, or a sign of another delimiter in a table that names none.
     pub fn read(text: &'a str, given: Option<char>) -> Result<Self, TextError> {
         let (declared, text, first_line) = declaration(text);
-        if let Some(delimiter) = given.or(declared) {
-            return Self::split(text, delimiter, first_line);
-        }
-        let present = DELIMITERS.into_iter().filter(|&delimiter| text.contains(delimiter));
-        let tables = present.filter_map(|delimiter| Self::split(text, delimiter, first_line).ok());
-        let (cutting, tables): (Vec<Self>, Vec<Self>) = tables.partition(Self::cuts_quotes);
-        let mut fitting: Vec<Self> = tables.into_iter().filter(Self::fits).collect();
-        if fitting.is_empty() {
-            // The reader finds the row that lacks the delimiter, and names it.
-            let whole =
-                DELIMITERS.into_iter().filter(|&it| cutting.iter().all(|table| table.delimiter != it));
-            let lines = |&delimiter: &char| text.lines().filter(|line| line.contains(delimiter)).count();
-            return Self::split(text, whole.rev().max_by_key(lines).unwrap_or(';'), first_line);
-        }
-        let place = fitting.iter().position(|table| table.rival(&fitting).is_none());
-        match (place, fitting[0].rival(&fitting)) {
-            (None, Some((record, other))) => Err(ambiguous(record, fitting[0].delimiter, other)),
-            (place, _) => Ok(fitting.swap_remove(place.unwrap_or_default())),
-        }
-    }
-
-    fn split(text: &'a str, delimiter: char, first_line: usize) -> Result<Self, TextError> {
-        let mut records = records(text, delimiter, first_line)?;
+        let named = given.or(declared);
+        let delimiter = named.unwrap_or(',');
+        let split = records(text, delimiter, first_line);
+        let mut records = match split {
+            Ok(records) => records,
+            // Quotes that end before another delimiter seem never to end.
+            Err(fault) if named.is_none() => return Err(check_start(text, first_line).err().unwrap_or(fault)),
+            Err(fault) => return Err(fault),
+        };
         records.retain(|record| !record.is_blank());
+        if named.is_none() {
+            check_commas(&records)?;
+        }
         Ok(Self { delimiter, records })
     }
+}
 
-    /// Whether every row has a second field.
-    fn fits(&self) -> bool {
-        self.records.iter().all(|record| record.fields.len() > 1)
+/// Refuses a table that may have another delimiter: one that ends a first field, or one that every row has.
+fn check_commas(records: &[Record]) -> Result<(), TextError> {
+    for record in records {
+        check_start(record.text, record.line)?;
     }
+    let Some(first) = records.first() else { return Ok(()) };
+    let is_in_all = |other: &char| records.iter().all(|row| delimiters_in(row.text).any(|it| it == *other));
+    match delimiters_in(first.text).filter(|it| *it != ',').find(is_in_all) {
+        Some(other) => Err(other_delimiter(first.text, first.line, other)),
+        None => Ok(()),
+    }
+}
 
-    /// Whether a first field ends inside the quotes of a field that another delimiter begins, as `;` does in `1,"red;blue"`.
-    fn cuts_quotes(&self) -> bool {
-        self.records.iter().filter(|record| record.fields.len() > 1).any(|record| {
-            let first = &record.fields[0];
-            let opens = |(at, _)| first.text[..at].trim_end_matches(' ').ends_with(DELIMITERS);
-            let is_unclosed = first.text.matches('"').count() % 2 == 1;
-            !first.quoted
-                && is_unclosed
-                && (first.text.starts_with('"') || first.text.match_indices('"').any(opens))
-        })
+/// Refuses a row whose first delimiter is no comma.
+fn check_start(row: &str, line: usize) -> Result<(), TextError> {
+    match delimiters_in(row).next() {
+        None | Some(',') => Ok(()),
+        Some(other) => Err(other_delimiter(row, line, other)),
     }
+}
 
-    /// Another character that may be the delimiter as well, and a row whose first field it would change.
-    fn rival(&self, fitting: &[Self]) -> Option<(&Record<'a>, char)> {
-        let fits = |other: char| fitting.iter().any(|table| table.delimiter == other);
-        DELIMITERS.into_iter().chain(['|']).filter(|&other| other != self.delimiter).find_map(|other| {
-            let precedes =
-                |record: &&Record| !record.fields[0].quoted && record.fields[0].text.contains(other);
-            let preceded = self.records.iter().filter(precedes).count();
-            let is_rival = match (self.delimiter, other) {
-                // Cells often have commas and hardly ever tabs.
-                ('\t', ',') => false,
-                // `1,5;x` has a decimal comma, or a semicolon in a cell.
-                (',', ';' | '\t') if fits(other) => return Some((self.records.first()?, other)),
-                (_, _) if fits(other) => preceded > 0,
-                (_, ',') => false,
-                (_, '|') => preceded == self.records.len(),
-                // A title may lack the delimiter of the rows.
-                (_, _) => 2 * preceded >= self.records.len(),
-            };
-            Some((self.records.iter().find(precedes).filter(|_| is_rival)?, other))
-        })
-    }
+/// The usual delimiters that stand outside quotes, in their order.
+fn delimiters_in(row: &str) -> impl Iterator<Item = char> {
+    row.split('"').step_by(2).flat_map(str::chars).filter(|it| DELIMITERS.contains(it))
 }
 
 /// One character, or `\t` for a tab.
@@ -111,13 +87,13 @@ pub(super) fn declaration(text: &str) -> (Option<char>, &str, usize) {
     declared.unwrap_or((None, text, 1))
 }
 
-fn ambiguous(record: &Record, one: char, other: char) -> TextError {
-    let shown = shortened(&printable(record.text), SHOWN);
+fn other_delimiter(row: &str, line: usize, other: char) -> TextError {
+    let shown = shortened(&printable(row.lines().next().unwrap_or_default()), SHOWN);
     let reason = format!(
-        "{one:?} or {other:?} may separate the fields of `{shown}`: name the right one, as in --delimiter '{}'",
+        "{other:?} may separate the fields of `{shown}`: say --delimiter '{}' if it does, and otherwise --delimiter ','",
         other.escape_default()
     );
-    TextError { line: record.line, reason }
+    TextError { line, reason }
 }
 
 #[cfg(test)]
@@ -125,36 +101,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_delimiter_is_the_one_that_the_rows_have_or_the_file_is_refused() {
-        for (text, first_fields) in [
-            ("1,\"red;blue\"\n2,\"green;grey\"\n", Some("1 2")),
-            ("1, \"red;blue\"\n2, \"green;grey\"\n", Some("1 2")),
-            ("1,\"red\",\"a;b\"\n", Some("1")),
-            ("Smith, \"Bob\";3\nJones, Ann;4\n", None),
-            ("1,\"a\tb\"\n", Some("1")),
-            ("id,tags\n7,\"red;blue\"\n8,green\n", Some("id 7 8")),
-            ("id,tags\n7,red;blue\n", Some("id 7")),
-            ("7,red;blue\n8,green\n", Some("7 8")),
-            ("\"a;b\",1\n\"c;d\",2\n", Some("a;b c;d")),
-            ("\"a,b\";1\n", Some("a,b")),
-            ("\"a\tb\",1\n", Some("a\tb")),
-            ("1;2,5\n2;3,5\n", Some("1 2")),
-            ("1;\"a,b\"\n", Some("1")),
-            ("name;age\nSmith, J;3\n", Some("name Smith, J")),
-            ("1\tred;blue\n2\tgreen;grey\n", Some("1 2")),
-            ("Smith, J\t3\n", Some("Smith, J")),
-            ("sep=;\n1,5;x\n", Some("1,5")),
-            ("1,red;blue\n2,green;grey\n", None),
-            ("a;b\t1\nc\t2;3\n", None),
-            ("1|a,b\n2|c,d\n", None),
-            ("People, 2026\n1;2,5\n2;3,5\n", None),
+    fn a_table_has_commas_or_names_its_delimiter() {
+        for (text, given, first_fields) in [
+            ("1,\"red;blue\"\n2,\"green;grey\"\n", None, "1 2"),
+            ("1,\"a\tb\"\n", None, "1"),
+            ("id,tags\n7,red;blue\n", None, "id 7"),
+            ("7,red;blue\n8,green\n", None, "7 8"),
+            ("\"a;b\",1\n\"c;d\",2\n", None, "a;b c;d"),
+            ("sep=;\n1,5;x\n", None, "1,5"),
+            ("1,red;blue\n2,green;grey\n", Some(','), "1 2"),
+            ("name;age\nSmith, J;3\n", Some(';'), "name Smith, J"),
+            ("1\tred;blue\n2\tgreen;grey\n", Some('\t'), "1 2"),
         ] {
-            let read = Delimited::read(text, None);
-            let first = |table: &Delimited| {
-                table.records.iter().map(|record| &*record.fields[0].text).collect::<Vec<_>>().join(" ")
-            };
-            assert_eq!(read.as_ref().ok().map(first).as_deref(), first_fields, "{text}");
-            assert!(read.err().is_none_or(|fault| fault.reason.contains("--delimiter")), "{text}");
+            let Ok(table) = Delimited::read(text, given) else { panic!("{text}") };
+            let found = Vec::from_iter(table.records.iter().map(|record| &*record.fields[0].text));
+            assert_eq!(found.join(" "), first_fields, "{text}");
+        }
+    }
+
+    #[test]
+    fn another_delimiter_is_refused_by_its_name() {
+        for (text, line, other) in [
+            ("1;2,5\n2;3,5\n", 1, ";"),
+            ("\"a,b\";1\n", 1, ";"),
+            ("\"1\";\"two\nlines\"\n", 1, ";"),
+            ("Smith, \"Bob\";3\nJones, Ann;4\n", 1, ";"),
+            ("1,red;blue\n2,green;grey\n", 1, ";"),
+            ("People, 2026\n1;2,5\n2;3,5\n", 2, ";"),
+            ("Smith, J\t3\n", 1, "\\t"),
+            ("1|a,b\n2|c,d\n", 1, "|"),
+        ] {
+            let Err(fault) = Delimited::read(text, None) else { panic!("{text}") };
+            assert_eq!(fault.line, line, "{text}");
+            assert!(fault.reason.contains(&format!("say --delimiter '{other}'")), "{text}: {}", fault.reason);
         }
     }
 

@@ -33,7 +33,7 @@ pub(crate) struct HashCommand {
     /// File of the nodes; `-` reads it from standard input.
     #[arg(long, value_name = "FILE")]
     nodes: PathBuf,
-    /// Character between the fields of a node, `\t` for a tab. Default: the one that the file has.
+    /// Character between the fields of a node, `\t` for a tab. Default: a comma, or spaces in a line without one.
     #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter)]
     delimiter: Option<char>,
     /// Points on the ring for a node with weight 1.

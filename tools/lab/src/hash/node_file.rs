@@ -132,8 +132,6 @@ mod tests {
         for text in [
             "node-1 1.5 eu",
             "# name; weight\nnode-1,1.5,eu",
-            "node-1; 1,5; eu",
-            "\"node-1\"\t1,5\teu",
             "node-1   1.5  eu",
             "Zone,Weight,Remark,Name\neu,1.5,new,node-1",
             "host weight rack\nnode-1 1.5 eu",
@@ -142,14 +140,18 @@ mod tests {
         ] {
             assert_eq!(nodes(text, None).as_ref(), Ok(&expected), "{text}");
         }
+        for (text, delimiter) in [("node-1; 1,5; eu", ';'), ("\"node-1\"\t1,5\teu", '\t')] {
+            assert_eq!(nodes(text, Some(delimiter)).as_ref(), Ok(&expected), "{text}");
+            assert!(nodes(text, None).is_err_and(|it| it.reason.contains("--delimiter")), "{text}");
+        }
         let read = nodes("a,,\"eu;west\"\nb\nc 2", None).unwrap();
         assert_eq!((&*read[0].zone, read[1].weight, read[2].weight), ("eu;west", 1.0, 2.0));
         for bad in [
             "a b",
             "a 1 eu x",
             ",1",
-            "a;1,000",
-            "a;1,5\nb;1.000",
+            "sep=;\na;1,000",
+            "sep=;\na;1,5\nb;1.000",
             "a,1\nTotal,1",
             "Nodes,\nname,weight\na,1",
             "a,1\nb;2",
