@@ -35,5 +35,4 @@ pub use node::ByzantineNode;
 pub use protocol::{Lie, PublicKey};
 pub use setup::key::SecretKey;
 pub use setup::roster::{Participant, Roster};
-#[doc(hidden)]
-pub use synod::protocols::bft as protocol;
+pub(crate) use synod::protocols::bft as protocol;

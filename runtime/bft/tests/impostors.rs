@@ -6,8 +6,8 @@ use bytes::BytesMut;
 use serde_json::json;
 use synod::prelude::*;
 use synod::protocols::StoreId;
+use synod::protocols::bft::{CertifiedCheckpoint, Signature, SignedReply};
 use synod::wire::{Form, decode, encode};
-use synod_bft::protocol::{CertifiedCheckpoint, Signature, SignedReply};
 use synod_bft::{BftCause, Lie, PublicKey};
 use tokio::time::sleep;
 

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
 use synod_commands::migrate::MigrateCommand;
-use synod_proxy::mesh_commands::{SidecarOptions, run_sidecar};
+use synod_proxy::internal::mesh_commands::{SidecarOptions, run_sidecar};
 
 use crate::actors::ActorsCommand;
 use crate::backup::BackupCommand;

@@ -8,7 +8,7 @@ use std::path::{self, PathBuf};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use synod_app::discovery::config::{Document, WriteReceipt};
-use synod_proxy::mesh_commands::{MeshRules, RULES_DOCUMENT, RuleExplanation, create_root};
+use synod_proxy::internal::mesh_commands::{MeshRules, RULES_DOCUMENT, RuleExplanation, create_root};
 use ureq::http::Method;
 
 use crate::client::{Connection, Path};

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use synod_app::discovery::config::{Document, DocumentStatus, ReaderState, ReaderStatus, WriteReceipt};
-use synod_proxy::reports::{RouteExplanation, RouteList, RouteSummary, WithRules};
+use synod_proxy::internal::reports::{RouteExplanation, RouteList, RouteSummary, WithRules};
 use synod_proxy::{ROUTES_DOCUMENT, RouteTable};
 use ureq::http::Method;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{ArgGroup, Args, Subcommand};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use synod_app::discovery::routes::{InstanceReport, ServiceCatalog, ServiceReport};
+use synod_app::discovery::internal::{InstanceReport, ServiceCatalog, ServiceReport};
 
 use crate::client::{Answer, Client, Connection, Path, Request, TimeLimit};
 use crate::duration::seconds;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use synod::internal::telemetry::{LoadKey, LoadRow, time_text};
-use synod_dashboard::top::TopReport;
+use synod_dashboard::internal::TopReport;
 
 use crate::client::{Client, Connection, Path, Request, TimeLimit};
 use crate::failure::Failure;

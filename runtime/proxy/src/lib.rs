@@ -27,6 +27,8 @@ mod auth;
 mod document;
 mod feature;
 mod gateway_app;
+#[doc(hidden)]
+pub mod internal;
 mod login;
 mod login_feature;
 mod mesh;
@@ -48,44 +50,3 @@ pub use gateway_app::GatewayApp;
 pub use login_feature::Login;
 pub use mesh::feature::Mesh;
 pub use routing::service::set_default_routes;
-
-/// The answers of the operator's routes, for `synod proxy`.
-#[doc(hidden)]
-pub mod reports {
-    pub use crate::routing::reports::{RouteExplanation, RouteList, RouteSummary, TargetSummary, WithRules};
-}
-
-/// The parts of `synod mesh` and `synod sidecar`.
-#[doc(hidden)]
-pub mod mesh_commands {
-    pub use crate::document::mesh_names::check_service_name;
-    pub use crate::mesh::authority::create_root;
-    pub use crate::mesh::feature::MeshSettings;
-    pub use crate::mesh::messages::RuleExplanation;
-    pub use crate::mesh::rules::{MeshRules, RULES_DOCUMENT};
-    pub use crate::sidecar::options::SidecarOptions;
-    pub use crate::sidecar::process::run_sidecar;
-}
-
-/// The rate limit without a port, for simulations.
-#[doc(hidden)]
-pub mod limits {
-    pub use crate::rate_limit::buckets::Quota;
-    pub use crate::rate_limit::limiter::ClientLimiter;
-}
-
-/// The server and the upstream client without a node, for the tests of this crate.
-#[doc(hidden)]
-pub mod data_path {
-    pub use crate::feature::ProxySection;
-    pub use crate::login_feature::LoginSettings;
-    pub use crate::message::body::{Body, BodyEnd};
-    pub use crate::message::error::ProxyError;
-    pub use crate::message::path::normalise_path;
-    pub use crate::server::handler::{Handler, RequestFacts};
-    pub use crate::server::lifecycle::{BoundPort, ProxyServer};
-    pub use crate::server::metrics::ServerMetrics;
-    pub use crate::settings::ProxySettings;
-    pub use crate::upstream::client::Upstream;
-    pub use crate::upstream::outbound::{Outbound, UpstreamProtocol};
-}

@@ -46,6 +46,5 @@ pub use handle::{NodeStores, Store, StoreRead, StoreWrite, Synced};
 pub use report::{NodeReport, NodeState, StoreReport, StoreState};
 pub use routes::routes;
 pub use service::Stores;
-#[doc(hidden)]
-pub use synod::protocols::store as protocol;
+pub(crate) use synod::protocols::store as protocol;
 pub use synod::protocols::store::crdt;

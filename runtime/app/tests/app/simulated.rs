@@ -158,7 +158,7 @@ fn a_leaving_node_stays_until_its_program_has_started() {
         let state = || members.view().members.iter().find(|it| it.0.as_str() == "c").map(|it| it.1.state);
         cluster.sleep(Duration::from_secs(10)).await;
         let node = cluster.node("a").await;
-        let overview = synod_app::dashboard::page(&node, "overview", "", &|_| true).await.unwrap();
+        let overview = synod_app::dashboard::internal::page(&node, "overview", "", &|_| true).await.unwrap();
         let summary = overview["summary"].as_str().unwrap();
         assert!(summary.starts_with("On c: the program has not finished its start."), "{summary}");
         members.drain("c").await.unwrap();

@@ -179,6 +179,8 @@ mod tests {
         let uneven = uneven.unwrap();
         assert_eq!((uneven.line, uneven.reason.split(',').next()), (2, Some("this row has 2 fields")));
         assert_eq!(parse(b"a;1\n\nb;2\n", Some(';')).unwrap().1, None);
-        assert!(parse(b"Report;\n;\na;1\n", Some(';')).unwrap().1.is_some_and(|it| it.reason.contains("title")));
+        assert!(
+            parse(b"Report;\n;\na;1\n", Some(';')).unwrap().1.is_some_and(|it| it.reason.contains("title"))
+        );
     }
 }

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 use synod_commands::connection::new_token;
 use synod_http::internal::{Client, Clients, Rights, token_hash};
-use synod_proxy::mesh_commands::check_service_name;
+use synod_proxy::internal::mesh_commands::check_service_name;
 
 use super::file::TokenFile;
 use crate::failure::Failure;

@@ -30,7 +30,9 @@ impl<'a> Delimited<'a> {
         let mut records = match split {
             Ok(records) => records,
             // Quotes that end before another delimiter seem never to end.
-            Err(fault) if named.is_none() => return Err(check_start(text, first_line).err().unwrap_or(fault)),
+            Err(fault) if named.is_none() => {
+                return Err(check_start(text, first_line).err().unwrap_or(fault));
+            }
             Err(fault) => return Err(fault),
         };
         records.retain(|record| !record.is_blank());

@@ -15,16 +15,13 @@
 //! ```
 
 mod files;
+#[doc(hidden)]
+pub mod internal;
 mod pages;
 mod recording;
 mod reports;
 mod start;
-#[doc(hidden)]
-pub mod top;
+mod top;
 pub mod topology;
 
-#[doc(hidden)]
-pub use pages::table::page;
-#[doc(hidden)]
-pub use reports::cpu_limit::cpu_limit;
 pub use start::{routes, start};

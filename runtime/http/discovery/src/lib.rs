@@ -22,6 +22,7 @@ pub mod consul;
 #[cfg(feature = "dns")]
 pub mod dns;
 #[doc(hidden)]
-pub mod outbound;
+pub mod internal;
+mod outbound;
 pub mod registry;
 pub mod routes;

@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 use hyper::header::{CONTENT_TYPE, HeaderValue, LOCATION};
 use hyper::{Response, StatusCode};
-use synod_discovery::outbound::http::parse_url;
+use synod_discovery::internal::http::parse_url;
 
 use crate::document::error::{Checked, absent, read};
 use crate::document::matcher::host_of;

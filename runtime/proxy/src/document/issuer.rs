@@ -4,8 +4,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use synod_discovery::outbound::http::parse_url;
-use synod_discovery::outbound::tls::client_config;
+use synod_discovery::internal::http::parse_url;
+use synod_discovery::internal::tls::client_config;
 use toml::Spanned;
 
 use crate::document::cors::origin;

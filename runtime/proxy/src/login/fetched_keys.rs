@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use synod::env::Env;
 use synod::internal::storage::{read_page, write_page};
-use synod_discovery::outbound::http::{fetch, parse_url};
-use synod_discovery::outbound::tls::client_config;
+use synod_discovery::internal::http::{fetch, parse_url};
+use synod_discovery::internal::tls::client_config;
 use synod_http::internal::token_hash;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};

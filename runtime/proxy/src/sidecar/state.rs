@@ -6,7 +6,8 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use synod::internal::telemetry::TraceSampler;
 use synod::telemetry::Metrics;
-use synod_discovery::calls::{DetachedCalls, DetachedClient, Policy};
+use synod_discovery::calls::Policy;
+use synod_discovery::internal::{DetachedCalls, DetachedClient};
 use synod_discovery::registry::Health;
 use tokio::sync::watch;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use synod_discovery::outbound::tls::{client_config, failure_reason};
+use synod_discovery::internal::tls::{client_config, failure_reason};
 use synod_http::internal::token_hash;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use hyper::{Request, Response};
-use synod_proxy::data_path::{
+use synod_proxy::internal::data_path::{
     Body, BoundPort, Handler, Outbound, ProxyServer, RequestFacts, ServerMetrics, Upstream, UpstreamProtocol,
 };
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};

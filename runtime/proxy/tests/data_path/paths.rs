@@ -1,6 +1,6 @@
 //! The one spelling of a path.
 
-use synod_proxy::data_path::normalise_path;
+use synod_proxy::internal::data_path::normalise_path;
 
 use super::harness::{Rig, assert_has};
 

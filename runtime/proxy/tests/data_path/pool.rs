@@ -1,7 +1,7 @@
 //! The reuse of connections to instances, and what a failure says about the request.
 
 use futures_util::FutureExt;
-use synod_proxy::data_path::UpstreamProtocol;
+use synod_proxy::internal::data_path::UpstreamProtocol;
 use tokio::net::TcpSocket;
 
 use super::harness::{GET, OK, Rig, Wire, assert_has, serve};

@@ -5,7 +5,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use synod_discovery::outbound::tls::client_config;
+use synod_discovery::internal::tls::client_config;
 use synod_testkit::eventually;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use synod::node::LogOptions;
 use synod::prelude::*;
 use synod::sim::{Boot, SimCluster, for_each_seed};
-use synod_proxy::limits::{ClientLimiter, Quota};
+use synod_proxy::internal::limits::{ClientLimiter, Quota};
 use synod_testkit::poll_every;
 use tokio::time::{Instant, sleep};
 

@@ -8,7 +8,7 @@ use clap::ValueEnum;
 use serde_json::{Value as Json, json};
 use synod::protocols::sim::check::{Call, Model, Returned, Start, Value, Verdict, check_keys};
 use synod::protocols::sim::{Ending, Operation};
-use synod_store::protocol::invariants::{
+use synod::protocols::store::invariants::{
     Anomaly, Guarantee, Resolution, Rule, StoreAccess, StoreHistory, check,
 };
 

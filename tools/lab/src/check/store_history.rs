@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
 use synod::protocols::sim::OperationId;
+use synod::protocols::store::invariants::{Resolution, StoreAccess, StoreHistory};
 use synod::protocols::types::{ClientId, Timestamp};
-use synod_store::protocol::invariants::{Resolution, StoreAccess, StoreHistory};
 
 use super::event::{EventKind, HistoryEvent};
 use super::models;

@@ -1,7 +1,7 @@
 //! `synod lab byzantine`: f liars cannot make 3f + 1 members disagree, and they can make 3f members disagree.
 
 use serde_json::json;
-use synod_bft::protocol::simulation::{Twins, TwinsOutcome};
+use synod::protocols::bft::simulation::{Twins, TwinsOutcome};
 
 use super::chart::{Chart, Scale, Series, SeriesStyle};
 use super::finding::Finding;

@@ -12,11 +12,11 @@ use serde_json::json;
 use synod::Node;
 use synod::protocols::prng::Prng;
 use synod::protocols::sim::{Ending, OperationId};
+use synod::protocols::store::invariants::{Resolution, StoreAccess, StoreHistory};
 use synod::protocols::{ClientId, Timestamp};
 use synod::services::Outcome;
 use synod::sim::{Boot, SimCluster};
 use synod_app::App;
-use synod_store::protocol::invariants::{Resolution, StoreAccess, StoreHistory};
 use synod_store::{Conflicts, Level, NodeStores, Store, StoreContext, StoreDefinition, StoreError, Stores};
 use tokio::time::{Instant, sleep, sleep_until};
 

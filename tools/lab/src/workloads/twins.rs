@@ -2,8 +2,8 @@
 
 use clap::Args;
 use serde_json::{Value, json};
+use synod::protocols::bft::simulation::Twins;
 use synod::protocols::sim::{Commands, Report};
-use synod_bft::protocol::simulation::Twins;
 
 use super::workload::Workload;
 use crate::sim::{SeedFailure, SeedOutcome, SimEntry, SimWorkload};

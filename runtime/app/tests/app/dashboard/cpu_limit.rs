@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use synod_app::dashboard::cpu_limit;
+use synod_app::dashboard::internal::cpu_limit;
 
 fn limit(groups: &str, files: &[(&str, &str)]) -> Option<f64> {
     cpu_limit(&|path| match path.strip_prefix("/sys/fs/cgroup") {

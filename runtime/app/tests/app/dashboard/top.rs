@@ -70,7 +70,7 @@ async fn under_load<T>(node: &Node, path: &str, rate: u32, check: impl Future<Ou
 }
 
 async fn page(node: &Node, name: &str) -> Value {
-    synod_dashboard::page(node, name, "", &|_| true).await.unwrap()
+    synod_dashboard::internal::page(node, name, "", &|_| true).await.unwrap()
 }
 
 #[track_caller]
@@ -85,7 +85,7 @@ fn a_calm_cluster_shows_its_calls_and_only_an_operator_sees_their_names() {
         assert_says(&top, "No shard or node is slow. A call to an entity takes");
         assert_eq!(top["pools"][0]["handler_us"], 5_000);
         assert!(top["pools"][0]["commit_us"].is_u64(), "{top:#}");
-        let stranger = synod_dashboard::page(node, "top", "", &|_| false).await.unwrap();
+        let stranger = synod_dashboard::internal::page(node, "top", "", &|_| false).await.unwrap();
         assert_eq!(stranger["pools"], top["pools"]);
         for (table, name) in [
             ("entities", "meter/secret"),
@@ -118,7 +118,7 @@ fn an_overloaded_shard_is_named_with_its_entity_and_its_nodes_stay_ready() {
                 assert!(other.readiness().await.is_ok() && other.serving().await.is_ok());
             }
             for name in ["top", "overview"] {
-                let stranger = synod_dashboard::page(node, name, "", &|_| false).await.unwrap();
+                let stranger = synod_dashboard::internal::page(node, name, "", &|_| false).await.unwrap();
                 assert!(!stranger.to_string().contains("secret"), "{stranger:#}");
             }
             let samples = page(node, "samples").await;

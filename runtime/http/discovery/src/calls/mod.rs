@@ -6,7 +6,7 @@
 mod actor_client;
 mod attempts;
 mod dependency;
-mod detached;
+pub(crate) mod detached;
 mod error;
 mod explanation;
 mod metrics;
@@ -20,8 +20,6 @@ mod table;
 pub use actor_client::ActorClient;
 pub use attempts::CallSlot;
 pub use dependency::Dependency;
-#[doc(hidden)]
-pub use detached::{DetachedCalls, DetachedClient};
 pub use error::{CallCause, ClientError, FailedCall, Failure};
 pub use explanation::{Explanation, InstanceExplanation, Standing};
 pub use policy::{CallOptions, Policy};

@@ -4,9 +4,7 @@ mod bodies;
 mod changes;
 mod errors;
 mod reads;
-mod reports;
+pub(crate) mod reports;
 mod table;
 
-#[doc(hidden)]
-pub use reports::{InstanceReport, ServiceCatalog, ServiceReport, ServiceSummary};
 pub use table::service_routes;

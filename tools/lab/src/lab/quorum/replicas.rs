@@ -7,14 +7,14 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod::protocols::{
-    Effect, Input, KeyWork, NodeId, Outbox, Protocol, Recovered, SessionId, StoreId, Timestamp, Token,
-};
-use synod_store::protocol::quorum::{
+use synod::protocols::store::quorum::{
     Config, KeyWrite, Layout, QuorumCommand, QuorumLevel, QuorumReply, QuorumStore, Replication,
     RequestOptions, RingMember, StoreRecord,
 };
-use synod_store::protocol::{Conflicts, Context, Stamp};
+use synod::protocols::store::{Conflicts, Context, Stamp};
+use synod::protocols::{
+    Effect, Input, KeyWork, NodeId, Outbox, Protocol, Recovered, SessionId, StoreId, Timestamp, Token,
+};
 
 pub(super) const N: u8 = 3;
 const COORDINATOR: NodeId = NodeId(N as u64);

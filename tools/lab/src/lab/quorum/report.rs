@@ -1,7 +1,7 @@
 //! Runs the three experiments, and compares the first with the paper.
 
 use serde_json::{Value as Json, json};
-use synod_store::protocol::invariants::Resolution;
+use synod::protocols::store::invariants::Resolution;
 
 use super::replicas::N;
 use super::scripts::{availability, new_then_old};

@@ -1,8 +1,8 @@
 //! Runs in which chosen messages never arrive: replicas that are down, and two reads beside an unfinished write.
 
+use synod::protocols::store::invariants::{StoreAccess, StoreHistory};
+use synod::protocols::store::quorum::QuorumLevel;
 use synod::protocols::{ClientId, Timestamp};
-use synod_store::protocol::invariants::{StoreAccess, StoreHistory};
-use synod_store::protocol::quorum::QuorumLevel;
 
 use super::replicas::{LabReplicas, N};
 

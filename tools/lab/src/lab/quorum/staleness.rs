@@ -5,7 +5,7 @@
 
 use synod::protocols::Timestamp;
 use synod::protocols::prng::Prng;
-use synod_store::protocol::quorum::QuorumLevel;
+use synod::protocols::store::quorum::QuorumLevel;
 
 use super::replicas::LabReplicas;
 

@@ -4,11 +4,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use synod_store::protocol::Conflicts;
-use synod_store::protocol::causal::simulation::{self as causal, CausalOptions};
-use synod_store::protocol::invariants::{Resolution, StoreHistory};
-use synod_store::protocol::quorum::QuorumLevel;
-use synod_store::protocol::quorum::simulation::{self as quorum, QuorumRunOptions};
+use synod::protocols::store::Conflicts;
+use synod::protocols::store::causal::simulation::{self as causal, CausalOptions};
+use synod::protocols::store::invariants::{Resolution, StoreHistory};
+use synod::protocols::store::quorum::QuorumLevel;
+use synod::protocols::store::quorum::simulation::{self as quorum, QuorumRunOptions};
 
 use crate::check::{Consistency, is_linearizable};
 use crate::sim::{ProfileName, SeedFailure, SeedOutcome, SimWorkload};

@@ -59,7 +59,7 @@ pub(super) async fn page_for(node: &Node, path: &str, prefixes: &[&str]) -> Valu
     let (name, query) = path.split_once('?').unwrap_or((path, ""));
     let may_read = |key: &str| prefixes.iter().any(|prefix| key.starts_with(prefix));
     let start = Instant::now();
-    let page = synod_dashboard::page(node, name, query, &may_read).await.unwrap();
+    let page = synod_dashboard::internal::page(node, name, query, &may_read).await.unwrap();
     assert!(start.elapsed() <= Duration::from_millis(1_250), "{path} took {:?}", start.elapsed());
     page
 }
