@@ -1,6 +1,6 @@
 //! The one driver of all protocols: it feeds machines their inputs and carries out their effects.
 //!
-//! `Driver` is the only actor that drives protocols, with the only `match` over effects. One driver hosts all machines of a
+//! One driver hosts all machines of a
 //! protocol, or several share them. Each turn takes everything that arrived, steps the machines concerned, sends one frame
 //! per peer and makes one write to the log. Each machine's [interpreter](crate::protocols::interpreter) holds back the messages that
 //! depend on that write. While the disk syncs one write, the driver collects the records for the next one.

@@ -1,6 +1,5 @@
 //! Groups of the key-value map that come and go while the cluster runs, each with its own log, leader and members.
 //!
-//! Which there are is a list in the cluster's first map (`directory`): agreed and durable as everything in it. What stands there each
-//! node runs, and what was taken out it removes (`controller`); nodes tell each other nothing else.
+//! The cluster's first map lists the groups. Each node starts the listed groups of which it is a member, and removes the others.
 
 pub use synod_cluster::groups::{GroupError, Groups, Listed};

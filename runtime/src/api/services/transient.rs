@@ -1,6 +1,6 @@
 //! Transient entities: actors with ids that the ring places, started by their first message and stopped when idle.
 //!
-//! They keep nothing and have no group. Each host has one actor for a kind (`kind_host`), and these form a group of names. Senders hash the id onto the
-//! hosts that they reach (`hosts`). Two nodes that reach different hosts may start the same entity twice.
+//! They store nothing. A sender hashes the id onto the hosts that it can reach. So two nodes that reach different hosts may start the
+//! same entity twice.
 
 pub use synod_cluster::transient::{Relays, TransientOptions};

@@ -2,8 +2,9 @@
 
 use synod_protocols::prng::Prng;
 
-use super::index::{FullBackup, NoPoint, PlaceIndex, RestorePoint};
+use super::index::{FullBackup, PlaceIndex};
 use super::names::{BaseMarker, SEGMENT_FOLDER, SegmentId, SegmentName};
+use super::point::{NoPoint, RestorePoint};
 
 /// The files of a place. Each segment and base is named by its time.
 #[derive(Clone, Default)]

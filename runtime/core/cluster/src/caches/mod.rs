@@ -1,4 +1,7 @@
 //! Caches that the nodes of a cluster share. The manual's page "Guarantees" says what they promise.
+//!
+//! [`synod_protocols::coherence`] decides. `engine` holds that machine, `traffic` carries its messages, and `roster` keeps its list of hosts
+//! in the first map. `ByteCache` and `ClusterCache` are the handles.
 
 mod engine;
 mod error;
