@@ -384,6 +384,8 @@ impl<A: Remote> PumpTurn<'_, A> {
     }
 
     fn triage(&mut self, id: &'static str, ask: Option<WaitingAsk>) -> Result<(), Cause> {
+        // Refusals are quick, so the messages before this one say nothing about its time.
+        self.next_reading = self.left;
         let now = self.source.clock().work_time();
         self.buffers.get_or_insert_default().triage.get_or_insert_default().admit(id, ask, now)
     }
