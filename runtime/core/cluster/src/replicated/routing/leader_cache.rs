@@ -4,10 +4,12 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use synod_protocols::raft::Role;
 use synod_protocols::{NodeId, Term};
+use tokio::time::{Instant, sleep_until};
 
 use crate::replicated::leader_status::LeaderStatus;
 use crate::replicated::watched::{Watched, WatchedReceiver};
@@ -19,6 +21,8 @@ const FORMER_MEMBERS_MAX: usize = 8;
 pub(crate) struct LeaderCache {
     members: RwLock<Vec<NodeId>>,
     standing: Watched<LeaderStatus>,
+    /// The node that last executed a request or returned one as busy, and when.
+    last_answer: Mutex<Option<(NodeId, Instant)>>,
     /// How many searches have begun with it.
     begun: AtomicUsize,
 }
@@ -30,6 +34,7 @@ impl LeaderCache {
         Self {
             members: RwLock::new(members),
             standing: Watched::new(standing(None)),
+            last_answer: Mutex::default(),
             begun: AtomicUsize::new(0),
         }
     }
@@ -46,6 +51,25 @@ impl LeaderCache {
     pub(crate) fn learn(&self, leader: NodeId) {
         if self.leader() != Some(leader) {
             self.standing.set(standing(Some(leader)));
+        }
+    }
+
+    /// A node has executed a request, or has returned one because it is busy.
+    pub(crate) fn note_answer(&self, node: NodeId) {
+        *self.last_answer.lock() = Some((node, Instant::now()));
+    }
+
+    /// Completes when a node has answered no request for the time `silence`, counted from now at the earliest.
+    ///
+    /// An overloaded leader may take longer for one command, and it keeps answering other requests meanwhile.
+    pub(crate) async fn until_silent(&self, node: NodeId, silence: Duration) {
+        let mut since = Instant::now();
+        loop {
+            sleep_until(since + silence).await;
+            match *self.last_answer.lock() {
+                Some((answerer, time)) if answerer == node && time > since => since = time,
+                Some(_) | None => return,
+            }
         }
     }
 

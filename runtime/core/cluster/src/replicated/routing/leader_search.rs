@@ -178,16 +178,13 @@ impl LeaderSearch {
         attempt: impl Future<Output = Result<T, ReplicaError>>,
     ) -> Result<T, ReplicaError> {
         let standing = self.standing.clone();
-        let silent = match &self.origin {
-            SearchOrigin::Member { .. } => self.until,
-            SearchOrigin::Client { silence, .. } => (Instant::now() + *silence).min(self.until),
-        };
+        let silent = self.until_silent(target);
         let result = tokio::select! {
             biased;
             result = attempt => result,
             () = replaced(target, standing) => return Err(ReplicaError::unknown(ReplicaCause::LeadershipMoves)),
             () = self.another_is_found(target) => return Err(ReplicaError::unknown(ReplicaCause::LeadershipMoves)),
-            () = sleep_until(silent) => {
+            () = silent => {
                 let late = Instant::now() >= self.until;
                 let cause = if late { ReplicaCause::Timeout } else { ReplicaCause::LeadershipMoves };
                 self.suspect(target);
@@ -195,10 +192,30 @@ impl LeaderSearch {
                 return Err(ReplicaError::unknown(cause));
             }
         };
-        if let (Ok(_), SearchOrigin::Client { cache, .. }, Some(leader)) = (&result, &self.origin, target) {
-            cache.learn(leader);
+        if let (SearchOrigin::Client { cache, .. }, Some(node)) = (&self.origin, target) {
+            match &result {
+                Ok(_) => {
+                    cache.note_answer(node);
+                    cache.learn(node);
+                }
+                Err(ReplicaError { cause: ReplicaCause::Busy, .. }) => cache.note_answer(node),
+                Err(_) => {}
+            }
         }
         result
+    }
+
+    /// Completes at the deadline. At a client, it also completes when the target has answered none of the handle's requests for too long.
+    fn until_silent(&self, target: Option<NodeId>) -> impl Future<Output = ()> + use<> {
+        let until = self.until;
+        let client = match &self.origin {
+            SearchOrigin::Member { .. } => None,
+            SearchOrigin::Client { cache, silence, .. } => Some((Arc::clone(cache), *silence)),
+        };
+        async move {
+            let Some(((cache, silence), node)) = client.zip(target) else { return sleep_until(until).await };
+            let _late = timeout_at(until, cache.until_silent(node, silence)).await;
+        }
     }
 
     /// Waits until another attempt is worth while; says whether there is time for one, and any sense in it.

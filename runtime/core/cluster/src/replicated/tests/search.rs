@@ -119,3 +119,24 @@ async fn a_leader_that_is_replaced_before_it_is_waited_for_is_waited_for_no_long
     let failure = search.attempt(target, pending::<Result<(), _>>()).await.unwrap_err();
     assert_eq!((failure.cause, began.elapsed()), (ReplicaCause::LeadershipMoves, Duration::ZERO));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_client_waits_for_a_slow_leader_as_long_as_that_answers_other_requests() {
+    let cache = Arc::new(LeaderCache::new(vec![FIRST, SECOND]));
+    let search = || LeaderSearch::at_client(Arc::clone(&cache), soon(), 1);
+    let began = Instant::now();
+    let returned = async {
+        for _ in 0..10 {
+            sleep(Duration::from_millis(200)).await;
+            let busy = ready(Err::<(), _>(ReplicaError::not_executed(ReplicaCause::Busy)));
+            assert!(search().attempt(Some(FIRST), busy).await.is_err());
+        }
+    };
+    let slow = async {
+        let failure = search().attempt(Some(FIRST), pending::<Result<(), _>>()).await;
+        (failure, began.elapsed())
+    };
+    let ((), (failure, waited)) = tokio::join!(returned, slow);
+    assert_eq!(failure, Err(ReplicaError::unknown(ReplicaCause::LeadershipMoves)));
+    assert_eq!(waited, Duration::from_millis(2_500), "half a second of simulated time after the last answer");
+}
