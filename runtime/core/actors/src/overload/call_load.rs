@@ -55,6 +55,8 @@ pub(crate) struct CallWait {
 struct CallBacklog {
     judge: LoadJudge,
     last_long_wait: Instant,
+    /// When this node last refused a call as part of the excess.
+    last_refusal: Option<Instant>,
     is_logged: bool,
 }
 
@@ -80,6 +82,20 @@ impl CallLoad {
         OpenCall::wait(call.map(|call| self.open(call)).as_ref(), Self::WAIT_MAX, room).await
     }
 
+    /// Whether this node has refused some of the excess within the last window.
+    pub fn is_shedding(&self) -> bool {
+        let is_recent = |refusal: Instant| refusal.elapsed() < OverloadDetector::WINDOW;
+        self.has_backlog.load(Relaxed)
+            && self.backlog.lock().as_ref().and_then(|it| it.last_refusal).is_some_and(is_recent)
+    }
+
+    /// Another node refuses calls to the same part. The calls of this node then wait long without growing, so it cannot see the overload.
+    pub fn note_shedding_elsewhere(&self) {
+        if let Some(backlog) = &mut *self.backlog.lock() {
+            backlog.judge.note_known_overload();
+        }
+    }
+
     fn is_overloaded(&self) -> bool {
         self.has_backlog.load(Relaxed)
             && self
@@ -96,16 +112,25 @@ impl CallLoad {
         let mut known = self.backlog.lock();
         self.advance(&mut known, now);
         if is_long {
-            let begin = || CallBacklog { judge: LoadJudge::default(), last_long_wait: now, is_logged: false };
+            let begin = || CallBacklog {
+                judge: LoadJudge::default(),
+                last_long_wait: now,
+                last_refusal: None,
+                is_logged: false,
+            };
             known.get_or_insert_with(begin).last_long_wait = now;
             self.has_backlog.store(true, Relaxed);
         }
         let Some(backlog) = &mut *known else { return };
         if sample.longest_wait >= OverloadDetector::WAIT_TOLERATED && call.request().has_met_overload() {
-            backlog.judge.note_overloaded_port();
+            backlog.judge.note_known_overload();
         }
         backlog.judge.note(QueueSample { open_calls: self.open_calls.load(Relaxed), ..sample }, now);
-        if sample.refused > 0 && backlog.judge.is_overloaded() && !backlog.is_logged {
+        if sample.refused == 0 || !backlog.judge.is_overloaded() {
+            return;
+        }
+        backlog.last_refusal = Some(now);
+        if !backlog.is_logged {
             backlog.is_logged = true;
             tracing::warn!(part = self.part, "overloaded: refusing the first calls of some requests");
         }

@@ -52,8 +52,8 @@ impl LoadJudge {
         }
     }
 
-    /// An overloaded port limits the open calls, so they cannot grow.
-    pub const fn note_overloaded_port(&mut self) {
+    /// The overload is known from elsewhere. A port or another node already refuses the excess, so the open calls here do not grow.
+    pub const fn note_known_overload(&mut self) {
         self.detector = OverloadDetector::OVERLOADED;
     }
 

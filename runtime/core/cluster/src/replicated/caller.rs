@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use synod_actors::overload::{FirstCall, OverloadDetector, PossibleEffect};
+use synod_actors::overload::{CallLoad, FirstCall, OverloadDetector, PossibleEffect};
 use synod_protocols::log::SessionTag;
 use synod_protocols::quorum::Tally;
 use synod_protocols::{LogIndex, NodeId, Outcome};
@@ -284,9 +284,14 @@ impl<S: StateMachine> Caller<S> {
         payload: &Bytes,
         until: Instant,
     ) -> Result<S::Reply, ReplicaError> {
-        let request = LeaderRequest::Execute(Execute { session, payload: payload.clone() });
+        let is_shedding = self.pool.known_load().is_some_and(CallLoad::is_shedding);
+        let request = LeaderRequest::Execute(Execute { session, payload: payload.clone(), is_shedding });
         let (reply, uncertain) = self.ask(&mut self.search(until), request).await?;
-        settle(&reply.executed()?, uncertain)
+        let executed = reply.executed()?;
+        if let Some(load) = self.pool.known_load().filter(|_| executed.is_overloaded) {
+            load.note_shedding_elsewhere();
+        }
+        settle(&executed, uncertain)
     }
 
     /// Asks the leader, and retries while that is safe. Also returns whether an earlier attempt may have taken effect.
@@ -311,13 +316,15 @@ impl<S: StateMachine> Caller<S> {
             };
             uncertain |= failure.outcome == Outcome::Unknown && !request.is_read();
             failure.outcome = if uncertain { Outcome::Unknown } else { Outcome::NotExecuted };
-            // A leader whose replicas are behind returns commands, so these wait here.
-            let is_waiting = failure == ReplicaError::not_executed(ReplicaCause::Busy);
+            // A leader whose replicas are behind returns commands, so these wait here. One that may have had an effect is never refused.
+            let is_waiting = failure.cause == ReplicaCause::Busy;
             let is_small =
                 matches!(&request, LeaderRequest::Execute(it) if it.payload.len() <= EARLY_RETRY_BYTES_MAX);
             let waited = (is_waiting && is_small).then(|| began.elapsed());
             if (uncertain && !request.is_repeatable())
-                || (is_waiting && open_call.as_ref().is_some_and(|call| call.shed(Duration::MAX)))
+                || (is_waiting
+                    && !uncertain
+                    && open_call.as_ref().is_some_and(|call| call.shed(Duration::MAX)))
                 || !self.doubting(target, self.pause(search, target, &failure, waited)).await
             {
                 if let (Some(call), ReplicaCause::Busy | ReplicaCause::Timeout) = (&open_call, &failure.cause)

@@ -98,6 +98,9 @@ pub struct Execute {
     pub session: Option<SessionTag>,
     /// The encoded command.
     pub payload: Bytes,
+    /// Whether the caller's node refuses commands of this machine because of an overload. Release 0.4.0 lacks it.
+    #[serde(default)]
+    pub is_shedding: bool,
 }
 
 /// What became of a command.
@@ -107,6 +110,9 @@ pub struct Executed {
     pub index: LogIndex,
     /// The encoded result.
     pub result: Bytes,
+    /// Whether a node has lately sent a command with [`Execute::is_shedding`]. Release 0.4.0 lacks it.
+    #[serde(default)]
+    pub is_overloaded: bool,
 }
 
 /// A query on its way to the leader.

@@ -75,6 +75,11 @@ impl SessionPool {
         self.load.get_or_init(|| CallLoad::new(machine))
     }
 
+    /// That load, once an HTTP request has sent a command.
+    pub(crate) fn known_load(&self) -> Option<&CallLoad> {
+        self.load.get().map(Arc::as_ref)
+    }
+
     /// A seed for the backoff of one request.
     pub(crate) fn jitter_seed(&self) -> u64 {
         self.jitter_seed.fetch_add(1, Ordering::Relaxed)

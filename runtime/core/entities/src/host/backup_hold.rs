@@ -110,7 +110,7 @@ impl Region {
         }
         let command = ShardCommand::Write { tenure: 0, round: 0, changes: Vec::new() };
         let payload = pack(&command).expect("numbers can be encoded");
-        self.confirm(tenure, LeaderRequest::Execute(Execute { session: None, payload }))
+        self.confirm(tenure, LeaderRequest::Execute(Execute { session: None, payload, is_shedding: false }))
     }
 
     fn freeze(&self, id: u64, slot: u64) -> bool {

@@ -134,7 +134,7 @@ impl QueueLoad {
         self.refusals.inc_by(sample.refused);
         let mut state = self.state.lock();
         if sample.has_overloaded_port {
-            state.judge.note_overloaded_port();
+            state.judge.note_known_overload();
         }
         let load = QueueSample {
             longest_wait: sample.longest_ask_wait,

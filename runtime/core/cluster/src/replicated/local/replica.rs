@@ -55,7 +55,10 @@ impl<S: StateMachine> Replica<S> {
         let mut query = None;
         let was_closed = self.is_closed();
         let command = match request {
-            LeaderRequest::Execute(Execute { session, payload }) => {
+            LeaderRequest::Execute(Execute { session, payload, is_shedding }) => {
+                if is_shedding {
+                    self.shared.note_overload();
+                }
                 admit::<S>(from, &payload)?;
                 if from == Audience::Clients {
                     self.check_client(&payload).await?;
@@ -90,9 +93,11 @@ impl<S: StateMachine> Replica<S> {
             (Reply::Applied { .. }, _) if !was_closed && self.is_closed() => {
                 Err(ReplicaError::unknown(ReplicaCause::Busy))
             }
-            (Reply::Applied { index, result, .. }, _) => {
-                Ok(LeaderReply::Executed(Executed { index, result }))
-            }
+            (Reply::Applied { index, result, .. }, _) => Ok(LeaderReply::Executed(Executed {
+                index,
+                result,
+                is_overloaded: self.shared.is_overloaded(),
+            })),
             (Reply::ReadReady { .. }, Some(query)) => {
                 let answered = self.shared.ask(query).await;
                 let stopped = |_query| ReplicaError::not_executed(ReplicaCause::Stopped);

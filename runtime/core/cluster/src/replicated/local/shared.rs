@@ -8,10 +8,12 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::{Mutex, MutexGuard};
 use synod_actors::env::Clock;
 use synod_actors::links::Greetings;
+use synod_actors::overload::OverloadDetector;
 use synod_protocols::raft::Role;
 use synod_protocols::session::{SessionLimits, Sessions};
 use synod_protocols::{LogIndex, NodeId, Term, Timestamp};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::replicated::digests::Digests;
 use crate::replicated::leader_status::LeaderStatus;
@@ -56,6 +58,8 @@ pub struct SharedReplica<S> {
     pub(crate) shown: AtomicU64,
     /// The end of this leader's lease, while the state has every committed entry. Otherwise zero.
     current_until: AtomicU64,
+    /// When a caller last reported that its node refuses commands.
+    last_overload: Mutex<Option<Instant>>,
     /// Whether there is no replica any more.
     has_ended: AtomicBool,
     ended: Notify,
@@ -111,6 +115,7 @@ impl<S> SharedReplica<S> {
             has_ended: AtomicBool::new(false),
             ended: Notify::new(),
             others: OnceLock::new(),
+            last_overload: Mutex::default(),
             greetings: OnceLock::new(),
             digests: None,
             admission: None,
@@ -154,6 +159,16 @@ impl<S> SharedReplica<S> {
         // The clock is read second, because this thread may stand still between the two.
         let until = Timestamp(self.current_until.load(Ordering::SeqCst));
         clock.now() < until
+    }
+
+    /// A caller's node refuses commands because of an overload.
+    pub(crate) fn note_overload(&self) {
+        *self.last_overload.lock() = Some(Instant::now());
+    }
+
+    /// Whether a caller has reported an overload within the last window. The answers pass that on to all callers.
+    pub(crate) fn is_overloaded(&self) -> bool {
+        self.last_overload.lock().is_some_and(|it| it.elapsed() < OverloadDetector::WINDOW)
     }
 
     /// The last entry whose effect the state contains.

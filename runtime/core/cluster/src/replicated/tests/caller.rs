@@ -72,7 +72,7 @@ impl<const BLANK: bool> Forgetful<BLANK> {
         let body = Body::Command { session: request.session, payload: request.payload };
         let entry = Entry { term: Term(1), index, time: LogTime(*last), body };
         let (_, result) = host.apply(entry.into()).results.remove(0);
-        Executed { index, result }
+        Executed { index, result, is_overloaded: false }
     }
 
     fn sum(&self) -> u64 {
@@ -90,7 +90,7 @@ impl<const BLANK: bool> Forward for Forgetful<BLANK> {
         }
         for other in [1, 2] {
             let session = Some(SessionTag { client: ClientId(other), sequence: 1 });
-            self.apply(Execute { session, payload: pack(&0_u64).unwrap() });
+            self.apply(Execute { session, payload: pack(&0_u64).unwrap(), is_shedding: false });
         }
         Box::pin(ready(Err(ReplicaError::unknown(ReplicaCause::Link("it broke".to_owned())))))
     }
