@@ -22,7 +22,7 @@ fn expect_row(part: Part, cost: Duration) {
 }
 
 macro_rules! rows {
-    ($($name:ident: $part:ident,)*) => {$(
+    ($(mod $name:ident: $part:ident,)*) => {$(
         mod $name {
             use super::{Part, QUICK, SLOW, expect_row};
 
@@ -42,14 +42,14 @@ macro_rules! rows {
 }
 
 rows! {
-    actor: Actor,
-    blocking_actor: BlockingActor,
-    transient: Transient,
-    pool: Pool,
-    machine: Machine,
-    row: Row,
-    register: Register,
-    loader: Loader,
+    mod actor: Actor,
+    mod blocking_actor: BlockingActor,
+    mod transient: Transient,
+    mod pool: Pool,
+    mod machine: Machine,
+    mod row: Row,
+    mod register: Register,
+    mod loader: Loader,
 }
 
 #[test]
