@@ -30,8 +30,6 @@ pub(crate) struct SessionPool {
     jitter_seed: AtomicU64,
     /// From the first command of an HTTP request on.
     load: OnceLock<Arc<CallLoad>>,
-    /// The queue of the requests that may retry before their pause has ended.
-    early_retries: tokio::sync::Mutex<()>,
 }
 
 struct IdleSessions {
@@ -39,6 +37,8 @@ struct IdleSessions {
     prng: Prng,
     /// From the first request on.
     permits: Option<Arc<Semaphore>>,
+    /// The queue of the requests that may retry before their pause has ended, from the first one on.
+    early_retries: Option<Arc<tokio::sync::Mutex<()>>>,
 }
 
 /// The right to one request in a session; the session goes on with the next number when this is dropped.
@@ -55,18 +55,15 @@ pub(crate) struct PooledSession {
 impl SessionPool {
     /// Sessions whose ids follow from `seed`, which no other handle in the cluster may ever have.
     pub(crate) fn new(seed: u64) -> Arc<Self> {
-        let state = IdleSessions { idle: Vec::new(), prng: Prng::new(seed), permits: None };
-        Arc::new(Self {
-            state: Mutex::new(state),
-            jitter_seed: seed.into(),
-            load: OnceLock::new(),
-            early_retries: tokio::sync::Mutex::default(),
-        })
+        let state =
+            IdleSessions { idle: Vec::new(), prng: Prng::new(seed), permits: None, early_retries: None };
+        Arc::new(Self { state: Mutex::new(state), jitter_seed: seed.into(), load: OnceLock::new() })
     }
 
     /// Completes for one waiting request after the other, at a rate that costs the leader little.
     pub(crate) async fn early_retry(&self) {
-        let _turn = self.early_retries.lock().await;
+        let queue = self.state.lock().early_retries.get_or_insert_default().clone();
+        let _turn = queue.lock().await;
         sleep(EARLY_RETRY_INTERVAL).await;
     }
 

@@ -58,6 +58,12 @@ impl<T: Copy> Watched<T> {
         self.shared.changed.notify_waiters();
     }
 
+    /// Wakes who waits, as if the value had changed.
+    pub(crate) fn touch(&self) {
+        self.shared.state.lock().version += 1;
+        self.shared.changed.notify_waiters();
+    }
+
     /// A reading end that has seen the present value.
     pub fn watch(&self) -> WatchedReceiver<T> {
         let seen = self.shared.state.lock().version;

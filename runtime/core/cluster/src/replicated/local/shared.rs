@@ -12,7 +12,6 @@ use synod_actors::overload::OverloadDetector;
 use synod_protocols::raft::Role;
 use synod_protocols::session::{SessionLimits, Sessions};
 use synod_protocols::{LogIndex, NodeId, Term, Timestamp};
-use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::replicated::digests::Digests;
@@ -58,11 +57,10 @@ pub struct SharedReplica<S> {
     pub(crate) shown: AtomicU64,
     /// The end of this leader's lease, while the state has every committed entry. Otherwise zero.
     current_until: AtomicU64,
-    /// When a caller last reported that its node refuses commands.
-    last_overload: Mutex<Option<Instant>>,
+    /// When a caller last reported that its node refuses commands. In a box, because that never happens to most replicas.
+    last_overload: Mutex<Option<Box<Instant>>>,
     /// Whether there is no replica any more.
     has_ended: AtomicBool,
-    ended: Notify,
     /// Who leads besides what this replica knows, from the first request on.
     others: OnceLock<Arc<LeaderCache>>,
     /// Tells whether the cluster is closed for writes. Empty outside a node.
@@ -113,7 +111,6 @@ impl<S> SharedReplica<S> {
             shown: AtomicU64::new(0),
             current_until: AtomicU64::new(0),
             has_ended: AtomicBool::new(false),
-            ended: Notify::new(),
             others: OnceLock::new(),
             last_overload: Mutex::default(),
             greetings: OnceLock::new(),
@@ -163,12 +160,12 @@ impl<S> SharedReplica<S> {
 
     /// A caller's node refuses commands because of an overload.
     pub(crate) fn note_overload(&self) {
-        *self.last_overload.lock() = Some(Instant::now());
+        *self.last_overload.lock() = Some(Box::new(Instant::now()));
     }
 
     /// Whether a caller has reported an overload within the last window. The answers pass that on to all callers.
     pub(crate) fn is_overloaded(&self) -> bool {
-        self.last_overload.lock().is_some_and(|it| it.elapsed() < OverloadDetector::WINDOW)
+        self.last_overload.lock().as_ref().is_some_and(|it| it.elapsed() < OverloadDetector::WINDOW)
     }
 
     /// The last entry whose effect the state contains.
@@ -198,14 +195,9 @@ impl<S> SharedReplica<S> {
 
     /// Completes when the replica is known to have stopped, or there is none any more.
     pub(crate) async fn stopped(&self) {
-        // The future precedes the look at the flag, so it misses no end.
-        let (mut standing, mut ended) = (self.standing.watch(), std::pin::pin!(self.ended.notified()));
+        let mut standing = self.standing.watch();
         while !standing.see().has_stopped && !self.has_ended.load(Ordering::SeqCst) {
-            tokio::select! {
-                biased;
-                () = standing.changed() => {}
-                () = &mut ended => {}
-            }
+            standing.changed().await;
         }
     }
 
@@ -228,7 +220,7 @@ impl<S> SharedReplica<S> {
     /// There is no replica any more.
     pub(crate) fn end(&self) {
         self.has_ended.store(true, Ordering::SeqCst);
-        self.ended.notify_waiters();
+        self.standing.touch();
     }
 
     /// The standing and its changes.
