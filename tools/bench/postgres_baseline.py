@@ -1,21 +1,26 @@
-"""PostgreSQL as the baseline of the benchmarks: three servers on loopback, of which two sync a write, and pgbench."""
+"""PostgreSQL as the baseline of the benchmarks: three servers on loopback, of which two sync a write, under pgbench or an HTTP service."""
 
+import collections
 import os
 import re
 import resource
 import subprocess
+import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
-from lib.sandbox import HOST, free_ports, sandbox
-from lib.shop_clients import Answers
+from lib.sandbox import HOST, free_ports, request, sandbox
+from lib.shop_clients import Answers, Clients
 from lib.shop_cluster import PLENTY
+from slow_syncs import check_preloaded
 
 # The load before a run, which does not count.
 WARM_UP_SECONDS = 1
 # pgbench needs this much of its time to open a few hundred connections on a busy machine.
 CONNECT_SECONDS = 4
+# The size of the HTTP service's pool.
+SERVICE_CONNECTIONS = 64
 
 TABLES = """
 create table items (id int primary key, pieces bigint check (pieces >= 0));
@@ -27,9 +32,8 @@ insert into orders select id, 1 + floor(random() * :users), 1 + floor(random() *
   from generate_series(1, :orders) id;
 create index on orders (buyer);
 create sequence unpaid;
-create function checkout() returns void language plpgsql as $$
+create function checkout(chosen int) returns void language plpgsql as $$
 declare
-  chosen int := nextval('unpaid');
   bought orders;
 begin
   update orders set paid = true where id = chosen and not paid returning * into strict bought;
@@ -41,6 +45,7 @@ end $$;
 vacuum analyze;
 checkpoint;
 """
+CHECKOUT = "select checkout(nextval('unpaid')::int);"
 
 ACCOUNTS = """
 create table accounts (id int primary key, balance bigint check (balance >= 0)) with (fillfactor = 80);
@@ -63,16 +68,16 @@ TRANSFERS = [
 
 
 @contextmanager
-def running_postgres(programs: Path, clients: int) -> Iterator[tuple[int, Callable[..., str]]]:
+def running_postgres(programs: Path, clients: int, server_env: dict[str, str] | None = None) -> Iterator[tuple[int, Callable[..., str]]]:
     """Gives the primary's port, and a function that runs one of the programs against it."""
     with sandbox() as box, ExitStack() as servers:
         ports = free_ports(3)
         box.folder.chmod(0o777)
 
-        def run(program: str, *arguments: str, stdin: str = "") -> str:
+        def run(program: str, *arguments: str, stdin: str = "", env: dict[str, str] | None = None) -> str:
             done = subprocess.run(
                 [programs / program, *arguments], input=stdin, capture_output=True, text=True, cwd=box.folder,
-                env={"PGHOST": HOST, "PGPORT": str(ports[0]), "PGUSER": "postgres", "PGOPTIONS": "-c enable_bitmapscan=off"},
+                env={"PGHOST": HOST, "PGPORT": str(ports[0]), "PGUSER": "postgres", "PGOPTIONS": "-c enable_bitmapscan=off"} | (env or {}),
                 user=None if os.geteuid() else "nobody",
             )
             assert "query returned no rows" not in done.stderr, "PostgreSQL's orders ran out: raise --orders"
@@ -85,15 +90,22 @@ def running_postgres(programs: Path, clients: int) -> Iterator[tuple[int, Callab
             else:
                 run("pg_basebackup", f"--pgdata={port}", "--write-recovery-conf", "--checkpoint=fast")
             settings = f"-h {HOST} -p {port} -k '' -B 512MB -N {clients + 20} -c synchronous_standby_names='ANY 1 (*)'"
-            run("pg_ctl", "start", f"--pgdata={port}", f"--log={port}.log", "-o", settings)
+            run("pg_ctl", "start", f"--pgdata={port}", f"--log={port}.log", "-o", settings, env=server_env)
             servers.callback(run, "pg_ctl", "stop", f"--pgdata={port}", "--mode=immediate")
+            check_preloaded(int((box.folder / f"{port}/postmaster.pid").read_text().split()[0]), server_env or {})
         yield ports[0], run
 
 
-def measure_postgres(programs: Path, tables: str, scripts: list[str], clients: int, seconds: int, **sizes: int) -> tuple[Answers, float]:
+def create_tables(run: Callable[..., str], tables: str, sizes: dict[str, int]) -> None:
+    run("psql", *(f"--set={name}={value}" for name, value in dict(sizes, plenty=PLENTY, ON_ERROR_STOP=1).items()), stdin=tables)
+
+
+def measure_postgres(
+    programs: Path, tables: str, scripts: list[str], clients: int, seconds: int, sizes: dict[str, int], server_env: dict[str, str]
+) -> tuple[Answers, float]:
     """Runs the script that is fastest in a short trial, without any HTTP server. Also gives pgbench's processor time for each transaction."""
-    with running_postgres(programs, clients) as (_, run), sandbox() as logs:
-        run("psql", *(f"--set={name}={value}" for name, value in dict(sizes, plenty=PLENTY, ON_ERROR_STOP=1).items()), stdin=tables)
+    with running_postgres(programs, clients, server_env) as (_, run), sandbox() as logs:
+        create_tables(run, tables, sizes)
         logs.folder.chmod(0o777)
 
         def pgbench(script: str, duration: int, *options: str) -> float:
@@ -107,6 +119,27 @@ def measure_postgres(programs: Path, tables: str, scripts: list[str], clients: i
         [log] = logs.folder.iterdir()
         lines = log.read_text().splitlines()
     return read_pgbench_log(lines, seconds), used / len(lines)
+
+
+def measure_service(
+    programs: Path, service: Path, clients: int, seconds: int, sizes: dict[str, int], server_env: dict[str, str]
+) -> tuple[Answers, float]:
+    """Runs the shop's clients against the HTTP service of tools/versus/postgres. Also gives their processor time for each checkout."""
+    with running_postgres(programs, SERVICE_CONNECTIONS, server_env) as (database_port, run), sandbox() as box:
+        create_tables(run, TABLES, sizes)
+        [port] = free_ports(1)
+        box.start("service", [str(service.resolve()), f"{HOST}:{port}", f"host={HOST} port={database_port} user=postgres"])
+        box.until("the service", lambda: request(f"{HOST}:{port}", "GET /")[0])
+        unpaid = collections.deque(range(1, sizes["orders"] + 1))
+        with closing(Clients([port], unpaid, clients)) as load:
+            load.run(WARM_UP_SECONDS)
+            start = time.process_time()
+            answers = load.run(seconds)
+            used = time.process_time() - start
+        assert unpaid, "PostgreSQL's orders ran out: raise --orders"
+        paid = int(run("psql", "--tuples-only", "--command=select count(*) from orders where paid"))
+        assert paid == sizes["orders"] - len(unpaid), f"the service has confirmed {sizes['orders'] - len(unpaid)} checkouts, and stored {paid}"
+    return answers, used / len(answers.paid)
 
 
 def read_pgbench_log(lines: list[str], seconds: int) -> Answers:

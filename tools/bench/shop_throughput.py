@@ -4,17 +4,20 @@
     tools/bench/shop_throughput.py target/release/shop                      # rate, growth and overload
     tools/bench/shop_throughput.py target/release/shop rate --chart docs/reference/checkouts.svg
     tools/bench/shop_throughput.py target/release/shop rate --shards 1 --clients 64 --no-postgres --timeline
+    tools/bench/shop_throughput.py target/release/shop counts --clients 1 64
     tools/bench/shop_throughput.py target/release/shop soak --minutes 30
     tools/bench/shop_throughput.py target/release/synod transfers
 
-rate      checkouts a second beside a stored function of PostgreSQL: 1, 64 and 256 clients with one shard, and 64 with 12
+rate      checkouts a second beside a stored function of PostgreSQL: 1, 64 and 256 clients with one shard, and 64 with 12.
+          PostgreSQL runs under pgbench, to which the ratios refer, and behind an HTTP service. All runs again with slower syncs.
+counts    wake-ups of threads, system calls and allocations of the three nodes for each checkout. It needs perf, and root.
 growth    memory of a node for each further checkout
 overload  a multiple of the best rate, from clients that ignore Retry-After
 soak      memory, disk and p99 over time, with short retention and kills; then write amplification, and a check of the money
 transfers `synod bench entities --measure transfers` beside PostgreSQL: 64 and 256 clients, 1 and 12 shards, random and hot accounts
 
 In rate, each row has new servers, and the clients call all three nodes. "worst" is the worst second divided by the median second.
-Flushes, merges and the nodes' processor time are sums over the nodes. Memory is that of one node at the end.
+Flushes, merges, wake-ups and the nodes' processor time are sums over the nodes. Memory is that of one node at the end.
 """
 
 import argparse
@@ -33,10 +36,12 @@ from itertools import pairwise
 from pathlib import Path
 from statistics import linear_regression
 
-from lib.shop_clients import Answers, p99_ms
+from lib.shop_clients import Answers, Clients, p99_ms
 from lib.shop_cluster import Shop, metric, process_figure, running_shop
-from postgres_baseline import ACCOUNTS, TABLES, TRANSFERS, WARM_UP_SECONDS, measure_postgres
+from postgres_baseline import ACCOUNTS, CHECKOUT, TABLES, TRANSFERS, WARM_UP_SECONDS, measure_postgres, measure_service
+from process_counts import SYSTEM_CALLS, allocation_probes, counting, wake_ups
 from shop_chart import chart
+from slow_syncs import check_preloaded, slow_syncs
 
 # Users and items in the modes that do not depend on their number.
 FEW = 1000
@@ -48,17 +53,22 @@ ORDERS_MAX = 1_000_000
 # The modes that compare with PostgreSQL choose their own shards and orders.
 COMPARISONS = ("rate", "transfers")
 OTHER_DEFAULTS = {"seconds": 8, "orders": 200_000, "shards": 12}
+SERVICE = Path(__file__).parents[1] / "versus/postgres"
 
 
 def main() -> None:
-    modes = {"rate": measure_rate, "growth": measure_growth, "overload": measure_overload, "soak": soak, "transfers": measure_transfers}
+    modes = {
+        "rate": measure_rate, "counts": measure_counts, "growth": measure_growth, "overload": measure_overload, "soak": soak,
+        "transfers": measure_transfers,
+    }
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("shop", type=lambda it: str(Path(it).resolve()), help="an optimised build; for transfers, of synod")
     parser.add_argument("mode", nargs="?", choices=modes)
-    parser.add_argument("--seconds", type=int, help="of each run (default 60; 8 in overload)")
-    parser.add_argument("--shards", type=int, help="of the pool (default 12; rate and transfers also take 1)")
+    parser.add_argument("--seconds", type=int, help="of each run (default 60; 8 in overload and for each count)")
+    parser.add_argument("--shards", type=int, help="of the pool (default 12; rate and transfers also take 1, and counts only that)")
     parser.add_argument("--orders", type=int, help="in rate, enough for the run by default; else 200000, of which overload has half more, a round of the soak a third")
-    parser.add_argument("--clients", type=int, nargs="+", help="in rate and transfers")
+    parser.add_argument("--clients", type=int, nargs="+", help="in rate, counts and transfers")
+    parser.add_argument("--sync-delays", type=float, nargs="+", default=[0, 1], metavar="MS", help="added to each sync in rate (default 0 1)")
     parser.add_argument("--chart", type=Path, metavar="FILE", help="writes an SVG of each second of rate, for 64 clients or else the first number")
     parser.add_argument("--timeline", action="store_true", help="prints each second of rate")
     for name, default, text in [
@@ -70,63 +80,117 @@ def main() -> None:
     parser.add_argument("--minutes", type=float, default=30, help="of the soak (default 30)")
     newest = max(Path("/usr/lib/postgresql").glob("*/bin"), default=None)
     parser.add_argument("--postgres", type=Path, default=newest, help="the folder of initdb and pgbench")
+    parser.add_argument("--service", type=Path, default=SERVICE / "target/release/versus-postgres", help="the HTTP service before PostgreSQL")
     parser.add_argument("--no-postgres", action="store_true", help="measures only synod")
     options = parser.parse_args()
     if options.mode in (None, *COMPARISONS) and not options.postgres and not options.no_postgres:
         parser.error("PostgreSQL was not found: give --postgres or --no-postgres")
+    if options.mode in (None, "rate") and not options.no_postgres and not options.service.exists():
+        parser.error(f"{options.service} does not exist: run `cargo build --release` in {SERVICE}")
     if (options.orders or 0) > ORDERS_MAX:
         parser.error(f"--orders: the shop creates at most {ORDERS_MAX}")
     files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
     for mode in [options.mode] if options.mode else ["rate", "growth", "overload"]:
         print(f"\n{mode}", flush=True)
-        defaults = {"seconds": 60} if mode in COMPARISONS else OTHER_DEFAULTS
+        defaults = {"seconds": 60} if mode in COMPARISONS else {"seconds": 8, "shards": 1} if mode == "counts" else OTHER_DEFAULTS
         modes[mode](argparse.Namespace(**vars(options) | {name: getattr(options, name) or it for name, it in defaults.items()}))
 
 
 def measure_rate(options: argparse.Namespace) -> None:
-    counts = options.clients or [1, 64, 256]
     print(f"runs of {options.seconds} s, {options.items} items, {USERS} users")
-    print("clients  system       orders  checkouts/s  ratio  p99, ms  worst  client, µs  nodes, µs  memory, MB  flushes  merges  not paid")
+    for delay_ms in options.sync_delays:
+        print(f"\nsyncs take {delay_ms:g} ms longer" if delay_ms else "\nsyncs as the disk has them")
+        print("clients  system       orders  checkouts/s  ratio  p99, ms  worst  client, µs  nodes, µs  wake-ups  memory, MB  flushes  merges  not paid")
+        with slow_syncs(delay_ms) as server_env:
+            compare_rates(options, server_env, options.chart if delay_ms == options.sync_delays[0] else None)
+
+
+def compare_rates(options: argparse.Namespace, server_env: dict[str, str], chart_file: Path | None) -> None:
+    counts = options.clients or [1, 64, 256]
     for count in counts:
-        # Enough for 5,000 checkouts a second of one client, and for 20,000 of many.
-        orders = options.orders or min(min(5000 * count, 20_000) * (WARM_UP_SECONDS + options.seconds), ORDERS_MAX)
-        peer = None
-        if not options.no_postgres:
-            sizes = {"items": options.items, "users": USERS, "orders": orders}
-            peer, client_seconds = measure_postgres(options.postgres, TABLES, ["select checkout();"], count, options.seconds, **sizes)
-            print(f"{count:7}  PostgreSQL {orders:8} {rate_columns(peer, peer)} {client_seconds * 1e6:11.0f}", flush=True)
-            if options.timeline:
-                print("  checkouts:", *peer.timeline)
+        orders = options.orders or enough_orders(count, WARM_UP_SECONDS + options.seconds)
+        peer = None if options.no_postgres else measure_peers(options, count, orders, server_env)
         pools = [options.shards] if options.shards else [1, 12] if count == 64 else [1]
-        runs = [measure_shop(options, shards, count, orders, peer) for shards in pools]
-        if options.chart and count == (64 if 64 in counts else counts[0]):
+        runs = [measure_shop(options, shards, count, orders, peer, server_env) for shards in pools]
+        if chart_file and count == (64 if 64 in counts else counts[0]):
             title = f"Checkouts in each second, with {counted(count, 'client')} and {counted(pools[0], 'shard')}"
-            options.chart.write_text(chart(title, *runs[0], peer))
+            chart_file.write_text(chart(title, *runs[0], peer))
 
 
-def measure_shop(options: argparse.Namespace, shards: int, count: int, orders: int, peer: Answers | None) -> tuple[Answers, list[int]]:
+def enough_orders(clients: int, seconds: int) -> int:
+    """For 5,000 checkouts a second of one client, and for 20,000 of many."""
+    return min(min(5000 * clients, 20_000) * seconds, ORDERS_MAX)
+
+
+def measure_peers(options: argparse.Namespace, count: int, orders: int, server_env: dict[str, str]) -> Answers:
+    """Prints the rows of PostgreSQL. Gives the answers under pgbench."""
+    sizes = {"items": options.items, "users": USERS, "orders": orders}
+    peer, client_seconds = measure_postgres(options.postgres, TABLES, [CHECKOUT], count, options.seconds, sizes, server_env)
+    print(f"{count:7}  PostgreSQL {orders:8} {rate_columns(peer, peer)} {client_seconds * 1e6:11.0f}", flush=True)
+    if options.timeline:
+        print("  checkouts:", *peer.timeline)
+    served, client_seconds = measure_service(options.postgres, options.service, count, options.seconds, sizes, server_env)
+    print(f"{count:7}  with HTTP  {orders:8} {rate_columns(served, peer)} {client_seconds * 1e6:11.0f}", flush=True)
+    return peer
+
+
+def measure_shop(
+    options: argparse.Namespace, shards: int, count: int, orders: int, peer: Answers | None, server_env: dict[str, str]
+) -> tuple[Answers, list[int]]:
     """Prints one row. Gives the answers, and the flushes of each second."""
-    with running_shop(options.shop, options.port, shards, options.items, USERS) as shop:
+    with running_shop(options.shop, options.port, shards, options.items, USERS, **server_env) as shop:
+        pids = list(shop.nodes())
+        for pid in pids:
+            check_preloaded(pid, server_env)
         shop.create_orders(orders)
         shop.settle()
         with shop.clients(count, nodes=3) as clients:
             clients.run(WARM_UP_SECONDS)
             client_start, nodes_start = time.process_time(), shop.processor_seconds()
+            earlier_wake_ups = wake_ups(pids)
             with sampling(shop, "synod_entity_merges_total", "synod_entity_run_merges_total") as samples:
                 run = clients.run(options.seconds)
             client_seconds, nodes_seconds = time.process_time() - client_start, shop.processor_seconds() - nodes_start
+            woken = wake_ups(pids) - earlier_wake_ups
         flushes, merges = ([round(after - before) for before, after in pairwise(column)] for column in zip(*samples))
         assert run.timeline and run.paid, "the run has no second with checkouts: raise --orders"
         print(
             f"{count:7}  {counted(shards, 'shard'):10} {orders:8} {rate_columns(run, peer)} {client_seconds / len(run.paid) * 1e6:11.0f}"
-            f" {nodes_seconds / len(run.paid) * 1e6:10.0f} {shop.memory_bytes() / 1e6:11.0f} {sum(flushes):8} {sum(merges):7}"
+            f" {nodes_seconds / len(run.paid) * 1e6:10.0f} {woken / len(run.paid):9.1f} {shop.memory_bytes() / 1e6:11.0f} {sum(flushes):8} {sum(merges):7}"
             f" {run.failed + len(run.refused):9}{'' if shop.unpaid else f'   the orders ran out after {run.seconds:.0f} s'}", flush=True,
         )
     if options.timeline:
         for second, (paid, flushed, merged) in enumerate(zip(run.timeline, flushes, merges), 1):
             print(f"{second:5} s {paid:7}{' flush' * flushed}{' merge' * merged}")
     return run, flushes
+
+
+def measure_counts(options: argparse.Namespace) -> None:
+    """Each count has a period of its own, so that counting one does not change another."""
+    print(f"periods of {options.seconds} s, {counted(options.shards, 'shard')}, {options.items} items, {USERS} users")
+    print("clients   orders  wake-ups  system calls  allocations")
+    for count in options.clients or [1, 64]:
+        orders = options.orders or ORDERS_MAX
+        with running_shop(options.shop, options.port, options.shards, options.items, USERS) as shop, allocation_probes(options.shop) as allocated:
+            shop.create_orders(orders)
+            shop.settle()
+            pids = list(shop.nodes())
+            with shop.clients(count, nodes=3) as clients:
+                clients.run(WARM_UP_SECONDS)
+                earlier = wake_ups(pids)
+                paid = len(clients.run(options.seconds).paid)
+                woken = (wake_ups(pids) - earlier) / paid
+                system_calls, allocations = (count_for_each(clients, pids, event, options.seconds) for event in (SYSTEM_CALLS, allocated))
+            assert shop.unpaid, "the orders ran out: raise --orders"
+        print(f"{count:7} {orders:8} {woken:9.1f} {system_calls:13.1f} {allocations:12.0f}", flush=True)
+
+
+def count_for_each(clients: Clients, pids: list[int], event: str, seconds: int) -> float:
+    """The number of these events of perf for each checkout."""
+    with counting(pids, event) as events:
+        paid = len(clients.run(seconds).paid)
+    return events.value / paid
 
 
 @contextmanager
@@ -163,7 +227,7 @@ def measure_transfers(options: argparse.Namespace) -> None:
         for count in counts:
             peer = None
             if not options.no_postgres:
-                peer, _ = measure_postgres(options.postgres, ACCOUNTS, scripts, count, options.seconds, accounts=accounts)
+                peer, _ = measure_postgres(options.postgres, ACCOUNTS, scripts, count, options.seconds, {"accounts": accounts}, {})
                 print(f"{name:13} {count:7}  PostgreSQL {rate_columns(peer, peer)}")
             for shards, figures in pools.items():
                 # A short run has no worst second.
