@@ -26,6 +26,15 @@ pub(crate) enum SnapshotTrouble {
     KeepsIndexes,
 }
 
+/// Which parts of snapshots can be read without waiting.
+#[derive(Clone, Copy, Default)]
+pub(crate) enum PageCache {
+    #[default]
+    Empty,
+    Half,
+    Full,
+}
+
 /// A disk, or one of its files.
 pub(crate) struct Troubled<T> {
     pub(crate) inner: T,
@@ -34,6 +43,7 @@ pub(crate) struct Troubled<T> {
     pub(crate) bytes_read: Arc<AtomicU64>,
     /// How often the cache of a snapshot was dropped from its start.
     pub(crate) cache_drops: Arc<AtomicU64>,
+    pub(crate) page_cache: Arc<Mutex<PageCache>>,
     /// What the disk reports, also after a restart. A node that starts with `None` does not ask again.
     pub(crate) free_bytes: Arc<Mutex<Option<u64>>>,
 }
@@ -65,6 +75,7 @@ impl Disk for Troubled<Arc<dyn Disk>> {
                 trouble,
                 bytes_read,
                 cache_drops: self.cache_drops.clone(),
+                page_cache: self.page_cache.clone(),
                 free_bytes: Arc::default(),
             })
         } else {
@@ -117,6 +128,14 @@ impl DiskFile for Troubled<Box<dyn DiskFile>> {
 
     fn read_at_once(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         self.inner.read_at_once(offset, buffer)
+    }
+
+    fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> bool {
+        match *self.page_cache.lock() {
+            PageCache::Empty => false,
+            PageCache::Half => self.inner.read_cached(offset, buffer),
+            PageCache::Full => self.inner.read_at(offset, buffer).is_ok(),
+        }
     }
 
     fn drop_cached(&self, offset: u64, _length: u64) {

@@ -22,7 +22,7 @@ use synod::sim::simulate;
 use tokio::time::sleep;
 
 use crate::entities::ledger::{Ledger, Ledgers};
-use crate::entities::snapshot_disk::Troubled;
+use crate::entities::snapshot_disk::{PageCache, Troubled};
 use crate::entities::transfers::{Purse, Purses};
 use crate::sim_nodes::{BoxedTest, SimNodes, boxed, named};
 
@@ -63,6 +63,11 @@ type NodeDisk = Arc<Troubled<Arc<dyn Disk>>>;
 /// With a third of all seeds, hosts have no memory for entities: they read each record from the disk, and merge all the time.
 pub(crate) const fn is_short_of_memory(seed: u64) -> bool {
     seed % 3 == 2
+}
+
+/// Half of the seeds of sweeps have a page cache. Scenarios have small seeds, and many of them are about waiting for the disk.
+const fn page_cache_of(seed: u64) -> PageCache {
+    if seed >= 1_000 && seed % 2 == 1 { PageCache::Half } else { PageCache::Empty }
 }
 
 /// With these seeds, small shards write runs.
@@ -321,7 +326,8 @@ impl World {
             let free_bytes =
                 self.disks.borrow().get(name).map(|it| it.free_bytes.clone()).unwrap_or_default();
             let (trouble, bytes_read, cache_drops) = Default::default();
-            let disk = Arc::new(Troubled { inner, trouble, bytes_read, cache_drops, free_bytes });
+            let page_cache = Arc::new(page_cache_of(self.simulation.seed()).into());
+            let disk = Arc::new(Troubled { inner, trouble, bytes_read, cache_drops, page_cache, free_bytes });
             self.disks.borrow_mut().insert(name.to_owned(), disk.clone());
             env.disk = Some(disk);
         }

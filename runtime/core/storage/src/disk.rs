@@ -1,6 +1,6 @@
 //! The seam to the disk: a directory tree with just the operations the log and the snapshots need.
 //!
-//! Blocking by contract; only a [`crate::worker::Worker`] may call it. Paths are relative to the disk's root.
+//! All but [`DiskFile::read_cached`] blocks, so only a [`crate::worker::Worker`] may call it. Paths are relative to the disk's root.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -88,6 +88,11 @@ pub trait DiskFile: Send + Sync {
     /// # Errors
     /// `InvalidData` when the device does not give back what it holds, even if that may pass; otherwise as the operating system says.
     fn read_at_once(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize>;
+
+    /// Fills `buffer` if the system has all these bytes in memory, and says whether it did. It never waits for the device.
+    fn read_cached(&self, _offset: u64, _buffer: &mut [u8]) -> bool {
+        false
+    }
 
     /// Drops the cached copies of these bytes, as far as they are durable, so that the next read asks the device. By default it does nothing.
     fn drop_cached(&self, _offset: u64, _length: u64) {}

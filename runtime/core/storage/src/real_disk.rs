@@ -198,6 +198,14 @@ impl DiskFile for RealFile {
         self.read_within(&Wait { longest: Duration::ZERO, ..READS }, offset, buffer)
     }
 
+    /// macOS has no such call, and some file systems refuse it.
+    #[cfg(target_os = "linux")]
+    fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> bool {
+        use rustix::io::{ReadWriteFlags, preadv2};
+        let length = buffer.len();
+        preadv2(&self.file, &mut [io::IoSliceMut::new(buffer)], offset, ReadWriteFlags::NOWAIT) == Ok(length)
+    }
+
     /// macOS has no such call.
     #[cfg(target_os = "linux")]
     fn drop_cached(&self, offset: u64, length: u64) {

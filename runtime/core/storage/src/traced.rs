@@ -103,6 +103,10 @@ impl DiskFile for TracedFile {
         self.file.read_at_once(offset, buffer)
     }
 
+    fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> bool {
+        self.file.read_cached(offset, buffer)
+    }
+
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.disk.changed("write", &self.path, self.file.write_at(offset, bytes))
     }

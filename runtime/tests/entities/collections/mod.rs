@@ -3,6 +3,7 @@
 mod converted;
 mod merges;
 mod on_disk;
+mod page_cache;
 mod refused_conversions;
 mod reruns;
 mod shelf;

@@ -1,4 +1,6 @@
 //! Reads the records and rows that messages and workflows need from the disk, before the region handles them.
+//!
+//! The region reads a block itself if the system has it in memory. Only other blocks go to the thread that reads the disk.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -19,6 +21,8 @@ use crate::routing::packing::EntityCall;
 const READ_BYTES_MAX: usize = 16 << 20;
 /// The most records that one message needs. They are read whatever their size.
 const READS_MIN: usize = 5;
+/// Maximum number of records that one call of [`Region::unread`] reads from the page cache.
+const CACHED_READS_MAX: usize = 256;
 /// Maximum number of entities whose messages wait for rows. Further messages that need rows are sent again.
 const WAITING_MAX: usize = 128;
 
@@ -28,35 +32,48 @@ pub(crate) type UnreadRecords = Vec<(EntityName, UnreadRecord)>;
 impl Region {
     /// A committed record. `None` if it has to be read first.
     pub(crate) fn known_record(&self, name: &str) -> Option<Option<EntityRecord>> {
-        match self.journal.inspect(|journal| journal.table().lookup(name)) {
-            RecordLookup::Known(record) => Some(record),
-            // The entity may have woken up, changed and fallen asleep since the read.
-            RecordLookup::Unread(unread) => self
-                .bundle
-                .fetched
-                .get(name)
-                .filter(|read| read.answers(&unread))
-                .map(|read| read.record.clone()),
-        }
+        let unread = match self.journal.inspect(|journal| journal.table().lookup(name)) {
+            RecordLookup::Known(record) => return Some(record),
+            RecordLookup::Unread(unread) => unread,
+        };
+        // The entity may have woken up, changed and fallen asleep since the read.
+        let fetched = self.bundle.fetched.get(name).filter(|read| read.answers(&unread));
+        fetched.map(|read| read.record.clone()).or_else(|| self.read_cached(name, &unread))
     }
 
-    /// Those of these records that are on the disk, except of entities that are awake. An entity needs its count too.
+    /// Those of these records that need the disk, except of entities that are awake. An entity with a saved state needs its count too.
     pub(crate) fn unread(&self, names: impl Iterator<Item = impl AsRef<str>>) -> UnreadRecords {
-        let (mut found, mut seen) = (UnreadRecords::new(), BTreeSet::<EntityName>::new());
+        let (mut found, mut seen, mut reads) = (UnreadRecords::new(), BTreeSet::<EntityName>::new(), 0);
+        let mut look_up = |name: &str| {
+            let unread = match self.journal.inspect(|journal| journal.table().lookup(name)) {
+                RecordLookup::Known(record) => return Some(record),
+                RecordLookup::Unread(_) if seen.contains(name) => return None,
+                RecordLookup::Unread(unread) => unread,
+            };
+            reads += 1;
+            let record = (reads <= CACHED_READS_MAX).then(|| self.read_cached(name, &unread)).flatten();
+            if record.is_none() {
+                seen.insert(name.into());
+                found.push((name.into(), unread));
+            }
+            record
+        };
         for name in names.filter(|name| !self.residents.contains(name.as_ref())) {
-            self.journal.inspect(|journal| {
-                let (name, table) = (name.as_ref(), journal.table());
-                let counter = (!table.is_complete() && !is_counter(name)).then(|| counter_of(name));
-                for name in counter.as_deref().into_iter().chain([name]) {
-                    if let RecordLookup::Unread(unread) = table.lookup(name)
-                        && seen.insert(name.into())
-                    {
-                        found.push((name.into(), unread));
-                    }
-                }
-            });
+            let name = name.as_ref();
+            let record = look_up(name);
+            let may_have_count = record.is_none_or(|known| known.is_some_and(|it| it.read().0.is_some()));
+            if may_have_count && !is_counter(name) {
+                look_up(&counter_of(name));
+            }
         }
         found
+    }
+
+    /// Reads a record outside the shard's lock, and caches it. `None` if that would wait for the disk.
+    fn read_cached(&self, name: &str, unread: &UnreadRecord) -> Option<Option<EntityRecord>> {
+        let read = unread.read_cached(name)?;
+        self.journal.inspect(|journal| journal.table().note_read(name, &read));
+        Some(read.record)
     }
 
     /// Whether `fetched` lacks some of these, and not because of their size.
@@ -123,6 +140,7 @@ impl Region {
         turn: Option<Rc<ThreadTurn>>,
         then: Box<dyn FnOnce(&mut Self)>,
     ) {
+        self.host.metrics.disk_waits.inc();
         let (pages, rows) = (self.host.pages.clone(), self.rows.begin_reads());
         let reading = async move {
             let read = pages.on_reader(move || (read_all(unread), read_blocks(rows))).await;

@@ -56,6 +56,7 @@ struct EntityMetricFamilies {
     history_bytes: CounterFamily,
     rebuilds: CounterFamily,
     reruns: CounterFamily,
+    disk_waits: CounterFamily,
     converted_rows: CounterFamily,
     step_failures: CounterFamily,
 }
@@ -75,6 +76,7 @@ pub(crate) struct HostMetrics {
     pub(crate) history_bytes: Counter,
     pub(crate) rebuilds: Counter,
     pub(crate) reruns: Counter,
+    pub(crate) disk_waits: Counter,
     pub(crate) converted_rows: Counter,
     workflows: Arc<WorkflowGauges>,
     /// Committed and aborted.
@@ -147,6 +149,10 @@ impl EntityMetricFamilies {
                 .counters("synod_entity_converted_rows", "Rows that were moved out of an earlier collection"),
             history_bytes: metrics.counters("synod_entity_history_bytes", "Bytes written to histories"),
             rebuilds: metrics.counters("synod_entity_rebuilds", "Entities repaired from their history"),
+            disk_waits: metrics.counters(
+                "synod_entity_disk_waits",
+                "Times that a shard waited for entities or rows which the system did not have in memory",
+            ),
             reruns: metrics.counters(
                 "synod_entity_reruns",
                 "Handlers that stopped for rows from the disk, to run again",
@@ -191,6 +197,7 @@ impl HostMetrics {
             converted_rows: families.converted_rows.get_or_create_owned(&labels),
             history_bytes: families.history_bytes.get_or_create_owned(&labels),
             rebuilds: families.rebuilds.get_or_create_owned(&labels),
+            disk_waits: families.disk_waits.get_or_create_owned(&labels),
             reruns: families.reruns.get_or_create_owned(&labels),
             transactions: ["committed", "aborted"].map(|result| {
                 families

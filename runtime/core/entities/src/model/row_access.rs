@@ -18,6 +18,9 @@ use crate::persistence::rows::layer::RowLayer;
 use crate::persistence::rows::scan::{RowScan, ScannedRows};
 use crate::persistence::rows::table::UnreadRows;
 
+/// Maximum number of blocks that a turn reads itself. For further ones it waits, as for those that the system does not have in memory.
+const CACHED_READS_MAX: usize = 64;
+
 /// One for each tenure. The region shares it with the turn that runs.
 pub(crate) struct OwnerRows {
     journal: Replicated<Journal>,
@@ -27,11 +30,14 @@ pub(crate) struct OwnerRows {
     missed: Mutex<Option<UnreadRows>>,
     /// The number of all its scans.
     scans: AtomicUsize,
+    /// The number of blocks that it has tried to read itself.
+    cached_reads: AtomicUsize,
 }
 
 impl OwnerRows {
     pub(crate) fn new(journal: Replicated<Journal>) -> Self {
-        Self { journal, staged: Mutex::default(), missed: Mutex::default(), scans: AtomicUsize::new(0) }
+        let (staged, missed, scans, cached_reads) = Default::default();
+        Self { journal, staged, missed, scans, cached_reads }
     }
 
     pub(crate) fn stage(&self, changes: &[ShardChange], round: u64) {
@@ -62,7 +68,9 @@ impl OwnerRows {
         self.journal.inspect(|journal| journal.rows().scan_below(&newer, scan))
     }
 
+    /// Ends a turn, and gives the number of its scans.
     pub(crate) fn take_scan_count(&self) -> usize {
+        self.cached_reads.store(0, Ordering::Relaxed);
         self.scans.swap(0, Ordering::Relaxed)
     }
 
@@ -74,11 +82,18 @@ impl OwnerRows {
 impl RowSource for OwnerRows {
     fn scan(&self, own: &RowLayer, scan: &RowScan) -> Option<ScannedRows> {
         self.scans.fetch_add(1, Ordering::Relaxed);
-        let note = |mut unread: UnreadRows| {
-            self.take_missed().into_iter().for_each(|earlier| unread.include(earlier));
-            *self.missed.lock() = Some(unread);
+        let mut unread = match self.scan_below(own, scan) {
+            Ok(scanned) => return Some(scanned),
+            Err(unread) => unread,
         };
-        self.scan_below(own, scan).map_err(note).ok()
+        let may_read = || self.cached_reads.fetch_add(1, Ordering::Relaxed) < CACHED_READS_MAX;
+        if let Some((scanned, mut blocks)) = unread.read_cached(&may_read) {
+            self.journal.inspect(|journal| journal.rows().note_read(&mut blocks));
+            return Some(scanned);
+        }
+        self.take_missed().into_iter().for_each(|earlier| unread.include(earlier));
+        *self.missed.lock() = Some(unread);
+        None
     }
 }
 

@@ -343,6 +343,12 @@ impl DiskFile for SimFile {
         self.read_at(offset, buffer)
     }
 
+    /// The cache has every second part, by its file and offset.
+    fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> bool {
+        let is_cached = Prng::fork(self.id, offset).chance(0.5);
+        is_cached && self.read_at(offset, buffer).is_ok_and(|length| length == buffer.len())
+    }
+
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let mut state = self.disk.changing()?;
         if state.writes_fail {

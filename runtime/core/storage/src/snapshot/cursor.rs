@@ -15,6 +15,9 @@ use crate::snapshot::format::{
 /// The kernel drops only whole groups of pages, which have up to 2 MiB. So a check drops more than its next chunk.
 const DROPPED_AHEAD_BYTES: u64 = 4 << 20;
 
+/// Fills a buffer from an offset of a file.
+pub(super) type PartRead = fn(&dyn DiskFile, u64, &mut [u8]) -> io::Result<()>;
+
 /// A place in a snapshot's file.
 #[derive(Clone)]
 pub(super) struct Cursor {
@@ -70,13 +73,13 @@ impl Cursor {
     }
 
     /// Reads the application's bytes at a position, unverified. All chunks before the last one have to be full.
-    pub(super) fn read_content(&self, position: u64, bytes: &mut [u8]) -> io::Result<()> {
+    pub(super) fn read_content(&self, position: u64, bytes: &mut [u8], read: PartRead) -> io::Result<()> {
         let mut done = 0;
         while done < bytes.len() {
             let at = position + done as u64;
             let offset = PROLOGUE as u64 + (at / CHUNK as u64 + 1) * FRAME_HEADER as u64 + at;
             let end = bytes.len().min(done + CHUNK - (at % CHUNK as u64) as usize);
-            self.file.read_at(offset, &mut bytes[done..end])?;
+            read(&*self.file, offset, &mut bytes[done..end])?;
             done = end;
         }
         Ok(())

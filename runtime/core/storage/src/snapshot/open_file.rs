@@ -1,4 +1,4 @@
-//! Verified reads at any position of a snapshot, and the check of the whole file. Blocking.
+//! Verified reads at any position of a snapshot, and the check of the whole file. All but [`SnapshotFile::read_cached`] block.
 
 use std::io;
 use std::sync::OnceLock;
@@ -9,12 +9,14 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use synod_telemetry::Counter;
 
-use crate::snapshot::cursor::Cursor;
+use crate::snapshot::cursor::{Cursor, PartRead};
 use crate::snapshot::fault::SnapshotFault;
 use crate::snapshot::format::SnapshotFrame;
 
 /// Each checksum covers so many bytes. It divides the size of a chunk.
 pub(super) const PAGE_BYTES: usize = 4 << 10;
+/// Maximum length of a read that does not wait. Copying more would delay the other work of its thread.
+const CACHED_BYTES_MAX: usize = 64 << 10;
 
 /// An open snapshot. It stays readable after a newer one has replaced it.
 pub struct SnapshotFile {
@@ -71,6 +73,28 @@ impl SnapshotFile {
 
     /// The same for bytes that the application can do without.
     pub fn sample(&self, position: u64, length: usize) -> io::Result<Bytes> {
+        let read: PartRead = |file, offset, part| file.read_at(offset, part).map(drop);
+        self.read_verified(position, length, read).map_err(|error| {
+            if error.kind() != io::ErrorKind::InvalidData {
+                return error;
+            }
+            let reason = self.note_damage(&format!("{}: near byte {position}", self.start.path().display()));
+            io::Error::new(io::ErrorKind::InvalidData, reason)
+        })
+    }
+
+    /// A few bytes that the system has in memory. After any error, only [`SnapshotFile::read`] tells whether the file is damaged.
+    pub fn read_cached(&self, position: u64, length: usize) -> io::Result<Bytes> {
+        if length > CACHED_BYTES_MAX {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        self.read_verified(position, length, |file, offset, part| {
+            if file.read_cached(offset, part) { Ok(()) } else { Err(io::ErrorKind::WouldBlock.into()) }
+        })
+    }
+
+    /// Fails with `InvalidData` if a page is damaged.
+    fn read_verified(&self, position: u64, length: usize, read: PartRead) -> io::Result<Bytes> {
         let end = position.saturating_add(length as u64);
         if end > self.length() {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -79,17 +103,10 @@ impl SnapshotFile {
         let start = position - skipped as u64;
         let mut bytes =
             vec![0; (end.next_multiple_of(PAGE_BYTES as u64).min(self.length()) - start) as usize];
-        let is_whole = match self.start.read_content(start, &mut bytes) {
-            Ok(()) => {
-                let mut pages = bytes.chunks(PAGE_BYTES).zip(&self.pages.checksums[first as usize..]);
-                pages.all(|(page, checksum)| crc32c::crc32c(page) == *checksum)
-            }
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => false,
-            Err(error) => return Err(error),
-        };
-        if !is_whole {
-            let reason = self.note_damage(&format!("{}: near byte {position}", self.start.path().display()));
-            return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
+        self.start.read_content(start, &mut bytes, read)?;
+        let mut pages = bytes.chunks(PAGE_BYTES).zip(&self.pages.checksums[first as usize..]);
+        if !pages.all(|(page, checksum)| crc32c::crc32c(page) == *checksum) {
+            return Err(io::ErrorKind::InvalidData.into());
         }
         Ok(Bytes::from(bytes).slice(skipped..skipped + length))
     }

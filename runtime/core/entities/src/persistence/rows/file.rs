@@ -152,4 +152,10 @@ impl RowFile {
     pub(super) fn read(&self, block: usize) -> io::Result<RowBlock> {
         RowBlock::decode(&self.file.read(self.blocks[block].position, self.blocks[block].length as usize)?)
     }
+
+    /// Fails unless the system has the block in memory.
+    pub(super) fn read_cached(&self, block: usize) -> io::Result<RowBlock> {
+        let place = &self.blocks[block];
+        RowBlock::decode(&self.file.read_cached(place.position, place.length as usize)?)
+    }
 }

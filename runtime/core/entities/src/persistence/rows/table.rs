@@ -66,8 +66,12 @@ struct CachedBlocks<'a> {
 /// Gives scans blocks from the disk, and keeps those that they need again.
 struct BlockFetch<'a> {
     view: &'a RowView,
+    read: BlockRead<'a>,
     fetched: FetchedBlocks,
 }
+
+/// Reads the block with this number.
+type BlockRead<'a> = &'a dyn Fn(&RowFile, usize) -> io::Result<RowBlock>;
 
 /// The rows that memory had when a flush began.
 pub(crate) struct RecentRows {
@@ -329,15 +333,27 @@ impl UnreadRows {
 
     /// Completes the scan. Gives its blocks, and those of the `further` scans. Blocks.
     pub(crate) fn read(self, further: &[RowScan]) -> io::Result<(ScannedRows, FetchedBlocks)> {
-        let PendingScan { scan, others, view, newer, blocks: cached } = *self.0;
-        let (newer, mut source) =
-            (Vec::from_iter(&newer), BlockFetch { view: &view, fetched: FetchedBlocks::default() });
+        self.read_by(further, &RowFile::read)
+    }
+
+    /// Completes the scan if the system has its blocks in memory, and `may_read` allows each.
+    pub(crate) fn read_cached(&self, may_read: &dyn Fn() -> bool) -> Option<(ScannedRows, FetchedBlocks)> {
+        let read = |file: &RowFile, block| {
+            if may_read() { file.read_cached(block) } else { Err(io::ErrorKind::WouldBlock.into()) }
+        };
+        self.read_by(&[], &read).ok()
+    }
+
+    fn read_by(&self, further: &[RowScan], read: BlockRead<'_>) -> io::Result<(ScannedRows, FetchedBlocks)> {
+        let PendingScan { scan, others, view, newer, blocks: cached } = &*self.0;
+        let newer = Vec::from_iter(newer);
+        let mut source = BlockFetch { view, read, fetched: FetchedBlocks::default() };
         source.fetched.runs = view.stored.as_ref().map(Arc::downgrade).unwrap_or_default();
-        source.fetched.blocks.extend(cached.into_iter().map(|(key, block)| (key, (block, 0))));
-        for scan in further.iter().chain(&others) {
+        source.fetched.blocks.extend(cached.iter().map(|(key, block)| (*key, (block.clone(), 0))));
+        for scan in further.iter().chain(others) {
             view.scan_from(&newer, scan, &mut source)?;
         }
-        let rows = view.scan_from(&newer, &scan, &mut source)?;
+        let rows = view.scan_from(&newer, scan, &mut source)?;
         Ok((rows, source.fetched))
     }
 }
@@ -360,7 +376,7 @@ impl BlockSource for BlockFetch<'_> {
         if let Some((block, _)) = self.fetched.blocks.get(&(run.first + number)) {
             return Ok(Arc::clone(block));
         }
-        let (view, block, span) = (self.view, run.file.read(number)?, run.file.span_of(number));
+        let (view, block, span) = (self.view, (self.read)(&run.file, number)?, run.file.span_of(number));
         let is_changed = view.active.touches(&span) || view.merging.touches(&span);
         let block = Arc::new(if is_changed { block.without(&|key| view.hides(key)) } else { block });
         self.fetched.blocks.insert(run.first + number, (block.clone(), 0));

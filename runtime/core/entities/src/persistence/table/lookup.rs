@@ -3,6 +3,8 @@
 use std::io;
 use std::sync::Arc;
 
+use synod_storage::SnapshotFile;
+
 use crate::persistence::record::EntityRecord;
 use crate::persistence::table::format::{RecordExpiry, is_expired};
 use crate::persistence::table::runs::TableRuns;
@@ -15,6 +17,7 @@ pub(crate) enum RecordLookup {
 }
 
 /// A record as it was at the lookup. Later changes and merges do not disturb the read.
+#[derive(Clone)]
 pub(crate) struct UnreadRecord {
     /// The runs that may have its first part.
     pub(super) file: Option<Arc<TableRuns>>,
@@ -52,7 +55,21 @@ impl RecordLookup {
 impl UnreadRecord {
     /// Blocks.
     pub(crate) fn read(self, name: &str) -> io::Result<FetchedRecord> {
-        let stored = self.file.as_ref().map(|file| file.find(name)).transpose()?.flatten();
+        let stored = self.file.as_ref().map(|file| file.find(name, file.read)).transpose()?.flatten();
+        self.completed_by(stored)
+    }
+
+    /// Reads it if the system has its blocks in memory.
+    pub(crate) fn read_cached(&self, name: &str) -> Option<FetchedRecord> {
+        if self.rest.as_ref().is_some_and(|(rest, _)| rest.page_count() > 0) {
+            return None;
+        }
+        let stored = self.file.as_ref()?.find(name, SnapshotFile::read_cached).ok()?;
+        self.clone().completed_by(stored).ok()
+    }
+
+    /// Blocks if the rest has pages.
+    fn completed_by(self, stored: Option<(EntityRecord, RecordExpiry)>) -> io::Result<FetchedRecord> {
         let first = stored.clone().filter(|(_, expiry)| !is_expired(*expiry, self.now)).map(|(it, _)| it);
         let record = match &self.rest {
             Some((rest, from)) => Some(joined(first, rest, *from)?),

@@ -153,9 +153,13 @@ impl TableRuns {
         self.files.iter().any(|file| file.may_contain(hash))
     }
 
-    /// Blocks.
-    pub(super) fn find(&self, name: &str) -> io::Result<Option<(EntityRecord, RecordExpiry)>> {
-        let mut search = RecordSearch::new(&self.files, self.read);
+    /// Blocks if `read` does.
+    pub(super) fn find(
+        &self,
+        name: &str,
+        read: FileRead,
+    ) -> io::Result<Option<(EntityRecord, RecordExpiry)>> {
+        let mut search = RecordSearch::new(&self.files, read);
         let Some(row) = search.find(name)?.filter(|it| it.effect != RecordEffect::Remove) else {
             return Ok(None);
         };

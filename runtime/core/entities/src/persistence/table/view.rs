@@ -200,10 +200,6 @@ impl TableView {
         Ok(summary)
     }
 
-    pub(crate) const fn is_complete(&self) -> bool {
-        self.is_complete
-    }
-
     pub(super) fn slot(&self, name: &str) -> Option<&TableSlot> {
         let bucket = &self.buckets[bucket_of(name)];
         SlotName::inline(name).map_or_else(|| bucket.get(name.as_bytes()), |name| bucket.get(&name))
