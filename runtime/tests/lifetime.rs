@@ -18,15 +18,15 @@ use tokio::time::{Instant, sleep};
 
 use crate::counter::Counter;
 
-const TIMEOUT: Duration = Duration::from_secs(20);
-const GRACE: Duration = Duration::from_secs(1);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const GRACE: Duration = Duration::from_secs(1);
 
 #[expect(clippy::disallowed_methods, reason = "the test is the caller that has the system")]
-fn run(test: impl Future<Output = ()>) {
+pub(crate) fn run(test: impl Future<Output = ()>) {
     actix_rt::System::new().block_on(test.boxed_local());
 }
 
-fn authority() -> Authority {
+pub(crate) fn authority() -> Authority {
     Authority::create("test", Validity::days(1)).expect("an authority")
 }
 
@@ -36,7 +36,7 @@ fn identity(authority: &Authority, name: &str, role: Role) -> Identity {
     Identity::from_credential(&credential).expect("an identity")
 }
 
-fn builder(authority: &Authority, name: &str) -> NodeBuilder {
+pub(crate) fn builder(authority: &Authority, name: &str) -> NodeBuilder {
     let identity = identity(authority, name, Role::Member);
     Node::builder("test", name).tls(identity).bind(SocketAddr::from(([127, 0, 0, 1], 0)))
 }
@@ -248,7 +248,7 @@ fn the_metrics_show_whom_the_network_refused() {
 fn links_work_on_whatever_thread_and_leave_their_address_free() {
     run(async {
         let authority = authority();
-        for links in [LinkThread::Own, LinkThread::WithProtocols, LinkThread::Callers] {
+        for links in [LinkThread::Shared, LinkThread::Own, LinkThread::WithProtocols, LinkThread::Callers] {
             let directory = tempfile::tempdir().expect("a directory");
             let node = builder(&authority, "a").link_thread(links).directory(directory.path());
             let node = node.open_to_clients("kv").start().await.expect("a node");

@@ -2,6 +2,7 @@
 
 mod actors;
 mod application;
+mod blocked_threads;
 mod compared_replicas;
 mod costs;
 mod entities;

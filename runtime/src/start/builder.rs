@@ -79,7 +79,7 @@ impl NodeBuilder {
             env: None,
             places: None,
             raft_drivers: None,
-            links: LinkThread::Own,
+            links: LinkThread::default(),
             sessions: LinkConfig::default(),
             raft: RaftConfig::default(),
             open: BTreeSet::new(),
@@ -185,7 +185,7 @@ impl NodeBuilder {
         self
     }
 
-    /// Which thread carries the links; by default one of its own.
+    /// Which thread carries the links. Default [`LinkThread::Shared`].
     pub fn link_thread(mut self, links: LinkThread) -> Self {
         self.links = links;
         self
@@ -308,6 +308,10 @@ impl NodeBuilder {
                     .map_err(|source| StartError::Directory { directory: directory.clone(), source })?,
             ),
         };
+        // Such a node has no Raft.
+        if disk.is_none() && self.links == LinkThread::Shared {
+            self.links = LinkThread::Own;
+        }
         let clock = Arc::new(SystemClock::default());
         let spawner = Arc::new(Arbiters::start(self.places, self.links).map_err(StartError::Threads)?);
         watch_certificates(&identity, metrics, clock.clone(), &*spawner);

@@ -50,7 +50,7 @@ impl Network for QuicNetwork {
             LinkThread::Own => {
                 QuicTransport::start(config, self.identity.clone(), incarnation.0, seed, receiver)
             }
-            LinkThread::WithProtocols | LinkThread::Callers => {
+            LinkThread::Shared | LinkThread::WithProtocols | LinkThread::Callers => {
                 QuicTransport::start_here(config, &self.identity, incarnation.0, seed, receiver)
             }
         };

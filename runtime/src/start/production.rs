@@ -45,6 +45,7 @@ pub(crate) struct Arbiters {
     /// One for each arbiter: what goes the arbiter's own way costs a task each time.
     entrances: Vec<UnboundedSender<Start>>,
     links: Option<Arbiter>,
+    runs_program_by_links: bool,
     /// The actix system, if the caller had none. It stops with the arbiters.
     own_system: Option<System>,
     /// Only the members of a cluster start it.
@@ -107,9 +108,17 @@ impl Arbiters {
         }
         let count = count.or_else(|| available_parallelism().ok()).map_or(1, NonZeroUsize::get);
         let arbiters = (0..count).map(|_| Arbiter::try_new()).collect::<io::Result<Vec<_>>>()?;
-        let links = (links == LinkThread::WithProtocols).then(Arbiter::try_new).transpose()?;
+        let runs_program_by_links = links == LinkThread::WithProtocols;
+        let links = links.has_arbiter().then(Arbiter::try_new).transpose()?;
         let entrances = arbiters.iter().map(entrance).collect();
-        Ok(Self { arbiters, entrances, links, own_system: None, wake_probe: OnceLock::new() })
+        Ok(Self {
+            arbiters,
+            entrances,
+            links,
+            runs_program_by_links,
+            own_system: None,
+            wake_probe: OnceLock::new(),
+        })
     }
 
     /// The system gets a new thread, because actix registers it in the thread that creates it.
@@ -162,6 +171,10 @@ impl Spawner for Arbiters {
         let Some(links) = &self.links else { return Err(start) };
         links.spawn_fn(start);
         Ok(())
+    }
+
+    fn runs_program_by_links(&self) -> bool {
+        self.runs_program_by_links
     }
 
     fn has_threads(&self) -> bool {

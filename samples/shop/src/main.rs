@@ -1,5 +1,6 @@
 //! A shop whose stock, users and orders are entities. In a route, `?` answers 400 to a refusal and 503 to a failed call.
 
+mod allocator;
 mod checkout;
 mod database;
 mod entities;
@@ -10,7 +11,6 @@ mod settings;
 mod split;
 #[cfg(test)]
 mod tests;
-mod tuning;
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ const BATCH_CALL_TIMEOUT: Duration = Duration::from_secs(60);
 type Reply = HttpResult<Json<serde_json::Value>>;
 
 fn main() -> std::process::ExitCode {
-    app(settings::shards(1)).configure_node(tuning::threads).run_with_services(split::services())
+    app(settings::shards(1)).run_with_services(split::services())
 }
 
 fn app(shards: u32) -> App {

@@ -38,7 +38,7 @@ const THREAD_LOCALS: [&str; 9] = [
     "runtime/core/entities/src/limits/quarantine/thread_slot.rs",
 ];
 /// The files of programs that may name an allocator, once.
-const PROGRAMS: [&str; 2] = ["runtime/cli/src/main.rs", "samples/shop/src/tuning.rs"];
+const PROGRAMS: [&str; 2] = ["runtime/cli/src/main.rs", "samples/shop/src/allocator.rs"];
 /// Hands out ports to all tests of a process, which takes global state.
 const TEST_PORTS: &str = "runtime/testkit/src/ports.rs";
 

@@ -110,6 +110,16 @@ pub trait Spawner: Send + Sync + 'static {
         Err(start)
     }
 
+    /// Whether [`Spawner::start_by_links`] takes work.
+    fn has_thread_by_links(&self) -> bool {
+        self.start_by_links(Box::new(|| ())).is_ok()
+    }
+
+    /// Whether work that may run code of the program is given to [`Spawner::start_by_links`] too.
+    fn runs_program_by_links(&self) -> bool {
+        false
+    }
+
     /// Whether the places are threads of this node alone, in real time. Only then does a watchdog look for work that hangs or aborts.
     fn has_threads(&self) -> bool {
         false

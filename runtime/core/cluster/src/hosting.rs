@@ -35,6 +35,7 @@ impl Node {
             }
             driver => driver?,
         };
+        driver.note_program_machine(name);
         let id = driver.create(name, config, host).await?;
         Ok(Machine::new(driver, id))
     }

@@ -75,6 +75,10 @@ pub trait StateMachine: Sized + Send + 'static {
     #[doc(hidden)]
     const FILE_BACKING: Option<FileBacking<Self>> = None;
 
+    /// Whether it runs no code of the program, so that it may share the thread of the links.
+    #[doc(hidden)]
+    const IS_BUILT_IN: bool = false;
+
     /// How answers to queries travel.
     #[doc(hidden)]
     const ANSWER_FORM: Form = Form::Compact;

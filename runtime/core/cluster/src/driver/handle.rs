@@ -68,6 +68,11 @@ impl<P: Protocol> DriverHandle<P> {
         Self { inner: Arc::new(DriverInner { inputs, store, claimed: Mutex::default() }) }
     }
 
+    /// Call it before the machine of this name is created, if its host runs code of the program.
+    pub(crate) fn note_program_machine(&self, name: &str) {
+        self.inner.inputs.note_program_machine(MachineId::of(P::NAME, name));
+    }
+
     /// Hosts a machine, once in the life of a process: recovers it from log and snapshot, and lets `host` be what its entries take effect on. `host` is called
     /// on the driver's thread.
     ///

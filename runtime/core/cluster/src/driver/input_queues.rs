@@ -1,8 +1,12 @@
 //! The input queues of all drivers that share the machines of one protocol. A machine's id says which driver has it.
+//!
+//! If the first driver shares the thread of the links, a further one takes its machines that run code of the program.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::RwLock;
 use synod_protocols::{NodeId, Protocol, SessionId};
 use synod_wire::address::MachineId;
 
@@ -12,24 +16,51 @@ use crate::driver::network::frame;
 /// Maximum number of drivers of one protocol.
 pub(crate) const DRIVERS_MAX: usize = u64::BITS as usize;
 
-pub(crate) struct InputQueues<P: Protocol>(Vec<Arc<InputQueue<P>>>);
+pub(crate) struct InputQueues<P: Protocol> {
+    queues: Vec<Arc<InputQueue<P>>>,
+    /// The machines that the last driver has in place of the first. `None` without such a driver.
+    program_machines: Option<RwLock<BTreeSet<MachineId>>>,
+}
+
+/// The drivers of one protocol.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DriverThreads {
+    /// So many, on threads for actors.
+    Actors(usize),
+    /// So many, the first on the thread of the links.
+    Links(usize),
+    /// The same, and one more that keeps the program's code off that thread.
+    LinksWithoutProgram(usize),
+}
 
 impl<P: Protocol> InputQueues<P> {
-    pub(crate) fn new(drivers: usize, limits: InputLimits) -> Arc<Self> {
-        Arc::new(Self((0..drivers.clamp(1, DRIVERS_MAX)).map(|_| InputQueue::new(limits)).collect()))
+    pub(crate) fn new(threads: DriverThreads, limits: InputLimits) -> Arc<Self> {
+        let (drivers, program_machines) = match threads {
+            DriverThreads::Actors(count) | DriverThreads::Links(count) => (count, None),
+            DriverThreads::LinksWithoutProgram(count) => (count.saturating_add(1), Some(RwLock::default())),
+        };
+        let queues = (0..drivers.clamp(1, DRIVERS_MAX)).map(|_| InputQueue::new(limits)).collect();
+        Arc::new(Self { queues, program_machines })
     }
 
     pub(crate) fn all(&self) -> &[Arc<InputQueue<P>>] {
-        &self.0
+        &self.queues
     }
 
     pub(crate) fn of(&self, machine: MachineId) -> &Arc<InputQueue<P>> {
-        &self.0[self.position(machine)]
+        &self.queues[self.position(machine)]
+    }
+
+    /// Call it before a machine is created that runs code of the program.
+    pub(crate) fn note_program_machine(&self, machine: MachineId) {
+        if let Some(machines) = &self.program_machines {
+            machines.write().insert(machine);
+        }
     }
 
     /// Gives each driver an input.
     pub(crate) fn push_to_all(&self, input: impl Fn() -> DriverInput<P>) {
-        self.0.iter().for_each(|queue| queue.push(input()));
+        self.queues.iter().for_each(|queue| queue.push(input()));
     }
 
     /// Gives a frame to each driver for which it has a message. Fails if one of them refuses it.
@@ -40,13 +71,13 @@ impl<P: Protocol> InputQueues<P> {
         body: &Bytes,
     ) -> Result<(), InputRefusal> {
         let (mut receivers, mut rest, mut result) = (0_u64, body.clone(), Ok(()));
-        while self.0.len() > 1
+        while self.queues.len() > 1
             && let Some(Ok((machine, _))) = frame::next(&mut rest)
         {
             receivers |= 1 << self.position(machine);
         }
         // The first driver counts a frame that has no whole message.
-        for (_, queue) in self.0.iter().enumerate().filter(|(at, _)| receivers.max(1) >> at & 1 == 1) {
+        for (_, queue) in self.queues.iter().enumerate().filter(|(at, _)| receivers.max(1) >> at & 1 == 1) {
             result = result
                 .and(queue.push_peer(body.len(), DriverInput::Frame { from, session, body: body.clone() }));
         }
@@ -54,6 +85,13 @@ impl<P: Protocol> InputQueues<P> {
     }
 
     fn position(&self, machine: MachineId) -> usize {
-        (machine.0 % self.0.len() as u64) as usize
+        let Some(program_machines) = &self.program_machines else {
+            return (machine.0 % self.queues.len() as u64) as usize;
+        };
+        let last = self.queues.len() - 1;
+        match (machine.0 % last as u64) as usize {
+            0 if program_machines.read().contains(&machine) => last,
+            position => position,
+        }
     }
 }

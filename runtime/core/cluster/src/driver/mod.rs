@@ -11,7 +11,7 @@ mod host;
 mod hosting;
 mod inbox;
 mod input_queue;
-mod input_queues;
+pub(crate) mod input_queues;
 mod keys;
 mod machine_instance;
 mod machines;

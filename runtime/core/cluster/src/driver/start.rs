@@ -19,7 +19,7 @@ use crate::driver::disk::space::DiskSpace;
 use crate::driver::handle::DriverHandle;
 use crate::driver::inbox::DriverInbox;
 use crate::driver::input_queue::{DriverInput, InputLimits, InputQueue};
-use crate::driver::input_queues::InputQueues;
+use crate::driver::input_queues::{DriverThreads, InputQueues};
 use crate::driver::meters::{DriverMeters, ProtocolMeters};
 use crate::driver::network::links::DriverLinks;
 use crate::driver::network::peer_watches::{Vigil, Watches};
@@ -72,13 +72,13 @@ impl<P: Protocol> Driver<P> {
     /// Starts the driver of a protocol at a place. It runs until [`DriverHandle::shutdown`].
     #[must_use]
     pub fn start(context: Context) -> DriverHandle<P> {
-        Self::start_several(context, 1)
+        Self::start_several(context, DriverThreads::Actors(1))
     }
 
-    /// The same with so many drivers, at successive places. They share the protocol's machines, and each has the whole of the limits.
-    pub(crate) fn start_several(context: Context, drivers: usize) -> DriverHandle<P> {
+    /// The same with several drivers, at successive places. They share the protocol's machines, and each has the whole of the limits.
+    pub(crate) fn start_several(context: Context, threads: DriverThreads) -> DriverHandle<P> {
         let (meters, Limits { user_bytes, peer_bytes }) = (context.meters.of(P::NAME), context.limits);
-        let queues = InputQueues::new(drivers, InputLimits { user_bytes, peer_bytes });
+        let queues = InputQueues::new(threads, InputLimits { user_bytes, peer_bytes });
         let inbox = DriverInbox { inputs: queues.clone(), meters: meters.clone() };
         context.courier.subscribe(Spoken::of::<P>(), Arc::new(inbox));
         let space = queues.clone();
@@ -91,7 +91,8 @@ impl<P: Protocol> Driver<P> {
             let (own, meters, inputs, queues) =
                 (context.clone(), meters.clone(), inputs.clone(), queues.clone());
             let start: Start = Box::new(move || drop(Actor::start(Self::new(own, meters, inputs, queues))));
-            let elsewhere = if number == 0 { context.spawner.start_by_links(start) } else { Err(start) };
+            let is_by_links = number == 0 && !matches!(threads, DriverThreads::Actors(_));
+            let elsewhere = if is_by_links { context.spawner.start_by_links(start) } else { Err(start) };
             if let Err(start) = elsewhere {
                 context.spawner.start_at(context.place.wrapping_add(number), start);
             }

@@ -25,6 +25,8 @@ impl StateMachine for Map {
     type Query = Query;
     type Answer = Answer;
 
+    const IS_BUILT_IN: bool = true;
+
     const VERIFIES: bool = false;
 
     fn apply(&mut self, at: Applied, command: Command) -> Reply {

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use synod_actors::actor::ActorSystem;
+use synod_actors::env::Spawner;
 use synod_protocols::Protocol;
 use synod_protocols::liveness::{Config, Liveness};
 use synod_protocols::raft::Raft;
@@ -19,6 +20,7 @@ use synod_telemetry::Metrics;
 use synod_wire::address::{ProtocolId, node_id};
 use tokio::sync::{OnceCell, oneshot};
 
+use crate::driver::input_queues::DriverThreads;
 use crate::driver::{Context, CreateError, Driver, DriverHandle, DriverMeters, Limits, Throttle, Vigil};
 use crate::node::config::RaftConfig;
 use crate::node::liveness::NodeLiveness;
@@ -185,11 +187,22 @@ impl Drivers {
                 throttle: self.throttle.clone(),
                 vigil: vigil.map(|pairs| pairs as Arc<dyn Vigil>),
             };
-            let drivers = if P::NAME == Raft::NAME { self.raft_drivers } else { 1 };
-            Arc::new(Driver::<P>::start_several(context, drivers))
+            Arc::new(Driver::<P>::start_several(context, self.threads_of(P::NAME, &*env.spawner)))
         });
         let driver = driver.as_any().downcast_ref::<DriverHandle<P>>();
         driver.expect("protocols with different names are different types").clone()
+    }
+
+    /// Raft and its heartbeats share the thread of the links. Other protocols join them only together with the program's code.
+    fn threads_of(&self, protocol: &str, spawner: &dyn Spawner) -> DriverThreads {
+        let count = if protocol == Raft::NAME { self.raft_drivers } else { 1 };
+        match protocol {
+            _ if !spawner.has_thread_by_links() => DriverThreads::Actors(count),
+            _ if spawner.runs_program_by_links() => DriverThreads::Links(count),
+            Raft::NAME => DriverThreads::LinksWithoutProgram(count),
+            Liveness::NAME => DriverThreads::Links(count),
+            _ => DriverThreads::Actors(count),
+        }
     }
 
     /// Where damaged logs are kept, relative to the node's directory.

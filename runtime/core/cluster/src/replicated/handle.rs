@@ -89,6 +89,9 @@ impl<S: StateMachine> Replicated<S> {
         shared.admission = admission;
         let shared = Arc::new(shared);
         let hosted = Arc::clone(&shared);
+        if !S::IS_BUILT_IN {
+            driver.note_program_machine(&name);
+        }
         let machine = driver.create(name, config, move || Box::new(ReplicaHost::new(hosted, names))).await?;
         let seed = Prng::fork(seed, machine.0 ^ me.0).next_u64();
         let replica = Replica::new(driver, machine, shared);

@@ -317,6 +317,7 @@ impl StateMachine for Journal {
     type Answer = ();
 
     const VERIFIES: bool = false;
+    const IS_BUILT_IN: bool = true;
     const FILE_BACKING: Option<FileBacking<Self>> =
         Some(FileBacking { open: Self::open, merge: Self::flush, runs: |it| stream_of(it.table.files()) });
 

@@ -49,7 +49,7 @@ struct MovableRequest {
 
 impl RequestTasks {
     pub(super) fn new(spawner: Arc<dyn Spawner>) -> Self {
-        let has_thread_by_links = spawner.start_by_links(Box::new(|| ())).is_ok();
+        let has_thread_by_links = spawner.has_thread_by_links();
         Self { spawner, has_thread_by_links, running: Arc::default() }
     }
 

@@ -113,7 +113,7 @@ impl ActorSystem {
         self.bring(Some(name), SpawnPlace::Place(place), None, factory).await
     }
 
-    /// As [`ActorSystem::spawn`], beside the links where they share their thread with protocols: for actors that hand on what arrives,
+    /// As [`ActorSystem::spawn`], beside the links where they share their thread with the program's code: for actors that hand on what arrives,
     /// or answer it from a state machine of which the node's owner has said that it is quick.
     #[doc(hidden)]
     pub async fn spawn_by_links<A, S>(
@@ -355,7 +355,7 @@ impl Drop for PendingSpawn {
 enum SpawnPlace {
     /// At this place.
     Place(usize),
-    /// Beside the links, or at this place where they have a thread of their own.
+    /// Beside the links if the program's code may run there, and otherwise at this place.
     ByLinks(usize),
 }
 
@@ -363,6 +363,7 @@ impl SpawnPlace {
     fn start(self, spawner: &dyn Spawner, start: Start) {
         match self {
             Self::Place(place) => spawner.start_at(place, start),
+            Self::ByLinks(place) if !spawner.runs_program_by_links() => spawner.start_at(place, start),
             Self::ByLinks(place) => {
                 if let Err(start) = spawner.start_by_links(start) {
                     spawner.start_at(place, start);
