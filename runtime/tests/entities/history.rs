@@ -19,6 +19,7 @@ use tokio::time::sleep;
 
 use crate::entities::backup::back_up;
 use crate::entities::division::divided;
+use crate::entities::snapshot_disk::PageCache;
 use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in, run_cluster};
 
 #[derive(Default, Serialize, Deserialize)]
@@ -192,6 +193,21 @@ async fn events(world: &World, id: &str) -> Vec<RecordedEvent> {
 
 async fn amounts(world: &World, id: &str) -> Vec<(u64, u64)> {
     events(world, id).await.iter().map(|it| (it.number, it.event::<Savings>().unwrap())).collect()
+}
+
+/// After the restart, a run has the record, and only the log has its last event.
+#[test]
+fn a_history_is_read_if_its_record_is_partly_in_the_page_cache() {
+    let kinds = |budget| bank().with_history("savings").with_memory_budget(budget);
+    run(1, kinds(0), async |world| {
+        deposit(world, "ada", 1, 2).await;
+        sleep(Duration::from_secs(5)).await;
+        world.restart(Some(kinds(1 << 20))).await;
+        deposit(world, "ada", 2, 1).await;
+        world.restart(None).await;
+        NAMES.iter().for_each(|name| *world.disk(name).page_cache.lock() = PageCache::Full);
+        assert_eq!(amounts(world, "ada").await, [(1, 1), (2, 1), (3, 2)]);
+    });
 }
 
 #[test]

@@ -78,6 +78,11 @@ impl<K: Ord + Clone, M> LockTable<K, M> {
         !self.waiting.is_empty()
     }
 
+    /// The messages that wait.
+    pub fn waiting_messages(&self) -> impl Iterator<Item = MessageId> {
+        self.waiting.iter().map(|it| it.claim.message)
+    }
+
     /// Whether a message of this sender waits.
     #[must_use]
     pub fn holds_back(&self, sender: u64) -> bool {

@@ -13,7 +13,7 @@ use super::faults::HOSTS;
 use super::history::{Access, Element, Ending, Operation};
 use super::list::{
     FIRST_NEAR, INDEXED, LISTS, List, ListByVersion, Seen, Step, StepFailure, answers, list_at, messages,
-    reads_of_all,
+    reads_of_all, with_included,
 };
 use crate::entities::pool_site::{CORE, Site};
 use crate::entities::world::TIMEOUT;
@@ -33,6 +33,8 @@ pub(super) struct Clients {
     /// The transactions with a key, which is their number.
     pub(super) keyed: RefCell<Vec<(usize, Vec<Step>)>>,
     pub(super) committed: RefCell<BTreeMap<Manner, u32>>,
+    /// How many of those had included steps.
+    pub(super) with_inclusions: Cell<u32>,
     pub(super) is_over: Cell<bool>,
     /// Gives times and elements.
     counter: Cell<u64>,
@@ -96,7 +98,10 @@ impl Clients {
                 match list_at(node, own).run(steps.clone()).run(&number.to_string()).await {
                     Ok(Ok(seen)) => Ok(seen),
                     Ok(Err(position)) => {
-                        assert_eq!(position.and_then(|it| steps[it].failure), Some(StepFailure::Refusal));
+                        assert_eq!(
+                            position.and_then(|it| steps[it].failure_within()),
+                            Some(StepFailure::Refusal)
+                        );
                         Err(Outcome::NotExecuted)
                     }
                     Err(_) => Err(Outcome::Unknown),
@@ -104,6 +109,8 @@ impl Clients {
             }
         };
         *self.committed.borrow_mut().entry(manner).or_default() += u32::from(result.is_ok());
+        let has_included = result.is_ok() && with_included(&steps).len() > steps.len();
+        self.with_inclusions.update(|it| it + u32::from(has_included));
         self.end(number, &steps, result);
     }
 
@@ -119,7 +126,7 @@ impl Clients {
             let appends = rng.chance(writes).then(|| self.tick() as Element);
             let sends = appends.filter(|_| rng.chance(0.15)).map(|_| (any(rng), self.tick() as Element));
             let coins = appends.map_or(0, i64::from);
-            steps.push(Step { list: any(rng), appends, coins, sends, failure: None });
+            steps.push(Step { list: any(rng), appends, coins, sends, ..Step::default() });
         }
         let total: i64 = steps.iter().map(|step| step.coins).sum();
         steps.iter_mut().filter(|step| step.appends.is_some()).take(1).for_each(|step| step.coins -= total);
@@ -127,11 +134,22 @@ impl Clients {
         let is_panic = manner == Manner::Message || (manner != Manner::Workflow && rng.chance(0.4));
         let failure = if is_panic { StepFailure::Panic } else { StepFailure::Refusal };
         steps[rng.below(count) as usize].failure = rng.chance(0.15).then_some(failure);
+        // Some steps are included by the one before them, and not sent by the caller.
+        let includes = *rng.pick(&[0.0, 0.0, 0.5, 1.0]).unwrap();
+        for at in (1..steps.len()).rev() {
+            if steps[at - 1].appends.is_some() && steps[at].appends.is_some() && rng.chance(includes) {
+                let included = steps.remove(at);
+                steps[at - 1].includes.push(included);
+                let sibling = steps.get(at).is_some() && rng.chance(0.5);
+                let sibling = sibling.then(|| steps.remove(at));
+                steps[at - 1].includes.extend(sibling);
+            }
+        }
         steps
     }
 
     fn begin(&self, steps: &[Step]) -> usize {
-        let (mut history, began) = (self.history.borrow_mut(), self.tick());
+        let (mut history, began, steps) = (self.history.borrow_mut(), self.tick(), with_included(steps));
         let (number, access) = (history.len(), |list, appended| Access { list, read: None, appended });
         let ending =
             if steps.iter().any(|it| it.failure.is_some()) { Ending::Aborted } else { Ending::Unknown };
@@ -204,7 +222,7 @@ pub(super) fn check_seen(seen: &[Seen]) {
 /// Checks that an abort names the step that caused it.
 fn outcome_of(steps: &[Step], result: Result<Vec<Seen>, TransactionError>) -> Result<Vec<Seen>, Outcome> {
     result.map_err(|error| {
-        let failure = error.position().and_then(|position| steps[position].failure);
+        let failure = error.position().and_then(|position| steps[position].failure_within());
         let is_expected = match &error {
             TransactionError::Refused(_) => failure == Some(StepFailure::Refusal),
             TransactionError::Failed { cause: Cause::Panicked, .. } => failure == Some(StepFailure::Panic),

@@ -32,8 +32,27 @@ pub(super) struct Step {
     pub(super) coins: i64,
     /// A list, and the element that a send appends to it.
     pub(super) sends: Option<(usize, Element)>,
+    /// The handler includes these. Only a step that appends has some, and the first of them appends too.
+    pub(super) includes: Vec<Step>,
     /// It comes after all changes.
     pub(super) failure: Option<StepFailure>,
+}
+
+impl Step {
+    /// Its own failure, or that of a step that it leads to.
+    pub(super) fn failure_within(&self) -> Option<StepFailure> {
+        self.failure.or_else(|| self.includes.iter().find_map(Self::failure_within))
+    }
+}
+
+/// The steps with all that they include, in the order in which they run.
+pub(super) fn with_included(steps: &[Step]) -> Vec<&Step> {
+    let (mut all, mut next) = (Vec::from_iter(steps), 0);
+    while let Some(&step) = all.get(next) {
+        all.extend(&step.includes);
+        next += 1;
+    }
+    all
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Wire, Serialize, Deserialize)]
@@ -76,11 +95,18 @@ impl List {
         self.latest.clone()
     }
 
-    pub(super) fn take(list: &mut Live<Self>, step: Step) -> Result<Seen, ()> {
+    pub(super) fn take(list: &mut Live<Self>, mut step: Step) -> Result<Seen, ()> {
         let length = list.version.0;
         let matches_rows = ELEMENTS.get(list, length) == list.latest.first().copied()
             && ELEMENTS.get(list, length + 1).is_none();
         let seen = Seen { version: list.version, coins: list.coins, matches_rows };
+        if let Some(first) = step.includes.first_mut() {
+            // The coins add up only if the included step stems from the state that this one commits on.
+            let stake = (list.version.1 % 1_000) as i64;
+            first.coins += stake;
+            step.coins -= stake;
+            list.include(messages(&step.includes));
+        }
         if let Some(element) = step.appends {
             list.persist((element, step.coins));
             ELEMENTS.put(list, length + 1, element);
@@ -107,12 +133,13 @@ impl List {
         flow: Workflow<Self>,
         steps: Vec<Step>,
     ) -> Result<Result<Vec<Seen>, Option<usize>>, StepError> {
+        let is_plain = |step: &Step| step.failure.is_none() && step.includes.is_empty();
         Ok(match &steps[..] {
-            [step] if step.failure.is_none() && LISTS[step.list].1 == flow.entity_id() => {
+            [step] if is_plain(step) && LISTS[step.list].1 == flow.entity_id() => {
                 let step = step.clone();
                 Ok(Vec::from_iter(flow.change("own", move |list| Self::take(list, step)).await?))
             }
-            [step] if step.failure.is_none() => {
+            [step] if is_plain(step) => {
                 Ok(Vec::from_iter(flow.ask("one", unbound(step.list).take(step.clone())).await?))
             }
             _ => answers(flow.transact("all", messages(&steps)).await?).map_err(|error| error.position()),

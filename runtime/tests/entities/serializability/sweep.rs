@@ -63,6 +63,7 @@ async fn sweep(site: Site, options: RestoreOptions) {
     let (_, backups, ()) = tokio::join!(biased; working, take_backups(&site, &clients), faults);
     let (history, committed) = (clients.history.take(), clients.committed.take());
     println!("{} operations, {} backups, committed: {committed:?}", history.len(), backups.len());
+    println!("{} of them with included steps", clients.with_inclusions.get());
     audit(&site, &history).await;
     assert!(committed.values().sum::<u32>() > 30 && !backups.is_empty(), "too little has happened");
 

@@ -1,5 +1,6 @@
 //! Accounts on three nodes, and vaults in a pool on the node `far`. While that is down, a transaction with a vault keeps its locks.
 
+use std::cell::Cell;
 use std::ops::Deref;
 use std::time::{Duration, SystemTime};
 
@@ -17,6 +18,11 @@ use crate::sim_nodes::{BoxedTest, SimNodes, boxed};
 pub(super) const MEMBERS: [&str; 5] = ["core", "a", "b", "c", "far"];
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 const TALLIES: Collection<u8, u64> = Collection::new("tallies");
+
+thread_local! {
+    /// 100, and one for each run of [`Account::stamp`].
+    static RUNS: Cell<i64> = const { Cell::new(100) };
+}
 
 #[derive(Clone, Debug, PartialEq, Wire, Serialize, Deserialize)]
 pub(crate) struct Lacks(pub(super) i64);
@@ -66,6 +72,39 @@ impl Account {
 
     pub(crate) fn give(account: &mut Live<Self>, to: String, cents: i64) {
         Account::at(to).deposit(cents).send(account);
+    }
+
+    /// Doubles the balance at the cost of another account.
+    pub(crate) fn match_from(account: &mut Live<Self>, payer: String) -> i64 {
+        account.include(Account::at(payer).withdraw(account.balance()));
+        account.persist(account.balance());
+        account.balance()
+    }
+
+    /// Passes a cent along these accounts, each of which includes the next. The last one puts it into the vault.
+    pub(crate) fn relay(account: &mut Live<Self>, mut later: Vec<String>) {
+        account.persist(later.len() as i64);
+        match later.pop() {
+            Some(next) => account.include(Account::at(next).relay(later)),
+            None => account.include(Vault::at("main").store(1)),
+        }
+    }
+
+    /// Opens so many accounts with new ids, and gives those.
+    pub(crate) fn branch(account: &mut Live<Self>, count: u32) -> Vec<String> {
+        let ids = Vec::from_iter((0..count).map(|_| account.new_unique_id().to_string()));
+        account.include(Vec::from_iter(ids.iter().map(|id| Account::at(id).deposit(1))));
+        ids
+    }
+
+    /// Includes another message in each run.
+    pub(crate) fn stamp(account: &mut Live<Self>, other: String) {
+        account.persist(1);
+        account.include(Account::at(other).deposit(RUNS.replace(RUNS.get() + 1)));
+    }
+
+    pub(crate) async fn match_later(flow: Workflow<Self>, payer: String) -> Result<i64, StepError> {
+        Ok(flow.transact("match", Account::at(flow.entity_id()).match_from(payer)).await??)
     }
 
     pub(crate) fn deposit_at(account: &mut Live<Self>, date: SystemTime, cents: i64) {

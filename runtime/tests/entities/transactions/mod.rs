@@ -3,6 +3,7 @@
 mod accounts;
 mod costs;
 mod failures;
+mod inclusion;
 mod isolation;
 mod retries;
 mod steps;

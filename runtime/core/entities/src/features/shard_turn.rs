@@ -17,6 +17,7 @@ use synod_wire::{MessageSource, decode};
 use crate::limits::quarantine::state::WorkQuarantine;
 use crate::model::kinds::registry::{EntityWork, Kinds};
 use crate::model::stored_schema::refusals::RecentRefusals;
+use crate::model::transaction_call::Inclusion;
 use crate::model::turn_failure::{Failed, TurnRefusal, Unhandled};
 use crate::persistence::change::ShardChange;
 use crate::persistence::journal::Journal;
@@ -218,6 +219,8 @@ pub(crate) struct Changed {
     pub(crate) unclaimed: Vec<&'static str>,
     /// How many event numbers an imported state has passed over.
     pub(crate) skipped_numbers: u64,
+    /// The calls that the handler adds to its transaction. The link fills in `by`.
+    pub(crate) inclusion: Inclusion,
 }
 
 /// What a turn whose changes are dropped has left in memory.

@@ -12,7 +12,6 @@ use synod_wire::decode;
 use synod_wire::error::Cause;
 
 use crate::features::shard_turn::{Changed, ShardTurn};
-use crate::messages::transactions::TransactionCall;
 use crate::messages::unique_values::{
     CHANGE_CLAIM, ChangeClaim, ClaimAction, READ_DECLARED, ReadDeclared, claim_of_owner, claim_of_value,
 };
@@ -20,6 +19,7 @@ use crate::model::entity::{EntityTurn, encoded};
 use crate::model::kinds::unique_definition::{DeclaredValue, UniqueDefinition};
 use crate::model::row_access::state_change;
 use crate::model::settings::EntitySettings;
+use crate::model::transaction_call::TransactionCall;
 use crate::model::turn_failure::{Failed, Unhandled};
 use crate::model::turn_rows::TurnRows;
 use crate::model::workflow_steps::pending::ChangeFn;

@@ -27,6 +27,7 @@ use crate::model::entity::EntityTurn;
 use crate::model::kinds::registry::{EntityWork, IncomingMessage};
 use crate::model::options::{OUTBOX_BYTES_MAX, limit_factor};
 use crate::model::turn_failure::{Failed, TurnRefusal, Unhandled};
+use crate::model::unique_ids::TurnIds;
 use crate::model::workflow_steps::error::shortened;
 use crate::persistence::call_result::{CallResult, STILL_OPEN, take_answer};
 use crate::persistence::change::{EntityAction, ShardChange, size_of_all};
@@ -243,12 +244,13 @@ impl Region {
         }
     }
 
-    /// One turn of an entity that is awake. Its changes are either gathered or undone. The caller checks its claims.
+    /// One turn of an entity that is awake. Its changes are either gathered or undone. The caller checks its claims and included calls.
     pub(super) fn run_unchecked(
         &mut self,
         name: &str,
         work: EntityWork<'_>,
         source: MessageSource,
+        ids: TurnIds,
     ) -> Result<(Bytes, Changed), Failed> {
         let rows = self.rows.begin_turn();
         let (sort, admitted) = match work {
@@ -273,6 +275,7 @@ impl Region {
             rows,
             json_answer: self.ruled.json_answer.take(),
             source,
+            ids: ids.into(),
             ..EntityTurn::new(resident.name.clone(), now, kinds.settings.clone())
         };
         let limit = system.core.settings.limits.message_bytes_max;

@@ -7,14 +7,16 @@ use synod_wire::MessageSource;
 use synod_wire::error::Cause;
 
 use crate::features::shard_turn::{CallOrigin, Changed, ShardTurn, SideMessage};
+use crate::features::transactions::include::OUTSIDE_TRANSACTION;
 use crate::features::transactions::link_turn::{EntityLocks, LinkTurn, TentativeTurn};
 use crate::features::unique_upkeep::{is_for_owner, missing_claim, owner_work};
 use crate::features::unique_values::backfill::awaits_backfill;
 use crate::host::region::{HeldReply, Region};
 use crate::messages::import::PUT_LINES;
-use crate::messages::transactions::TransactionCall;
 use crate::model::kinds::registry::EntityWork;
+use crate::model::transaction_call::{Inclusion, TransactionCall};
 use crate::model::turn_failure::{Failed, Unhandled};
+use crate::model::unique_ids::TurnIds;
 use crate::persistence::annotations::counter_of;
 use crate::persistence::call_result::CallResult;
 use crate::persistence::change::{EntityAction, ShardChange, size_of_all};
@@ -43,6 +45,9 @@ impl LinkTurn for Region {
         if entities.iter().any(|entity| self.parked.contains_key(entity.as_str())) {
             return false;
         }
+        if !self.journal.inspect(|journal| journal.table().has_unread()) {
+            return true;
+        }
         let names = || records.iter().chain(entities).map(String::as_str);
         let unread = self.unread(names());
         if unread.iter().any(|(name, _)| self.known_record(name).is_none()) {
@@ -55,8 +60,9 @@ impl LinkTurn for Region {
     fn run_call(
         &mut self,
         call: &TransactionCall,
+        ids: TurnIds,
         earlier: &mut Vec<TentativeTurn>,
-    ) -> Result<Bytes, Unhandled> {
+    ) -> Result<(Bytes, Inclusion), Unhandled> {
         let (name, began) = (call.entity.as_str(), self.work_time());
         self.ensure_awake(name)?;
         let own = earlier.iter().filter(|turn| turn.entity == name);
@@ -69,12 +75,15 @@ impl LinkTurn for Region {
         } else {
             EntityWork::Message(call.message, &call.body)
         };
-        let (answer, changed) = match self.run_unchecked(name, work, MessageSource::Node) {
+        let (answer, changed) = match self.run_unchecked(name, work, MessageSource::Node, ids) {
             // Its caller takes the answer for no `Result`, and would commit the other turns.
             Ok((_, changed)) if changed.undone.is_some() && !call.is_fallible => {
                 (Err(Cause::Decode.into()), None)
             }
-            Ok((answer, changed)) => (Ok(answer), Some(changed).filter(|it| !it.actions.is_empty())),
+            Ok((answer, mut changed)) => {
+                let inclusion = Inclusion { by: call.position, ..std::mem::take(&mut changed.inclusion) };
+                (Ok((answer, inclusion)), Some(changed).filter(|it| !it.actions.is_empty()))
+            }
             Err(failed) => {
                 let torn = failed.is_torn.then(Changed::default);
                 (Err(self.undo(name, Failed { is_torn: false, ..failed })), torn)
@@ -92,7 +101,7 @@ impl LinkTurn for Region {
             }
             earlier.push(turn);
         }
-        if answer != Err(Unhandled::Paged) {
+        if !matches!(answer, Err(Unhandled::Paged)) {
             self.count_message(name, call.message, began, answer.as_ref().err().copied());
         }
         answer
@@ -157,14 +166,17 @@ impl LinkTurn for Region {
 }
 
 impl Region {
-    /// A turn outside a transaction, which cannot claim a unique value.
+    /// A turn outside a transaction, which can neither claim a unique value nor include calls.
     pub(crate) fn run_entity(
         &mut self,
         name: &str,
         work: EntityWork<'_>,
         source: MessageSource,
     ) -> Result<(Bytes, Changed), Failed> {
-        let (answer, changed) = self.run_unchecked(name, work, source)?;
+        let (answer, changed) = self.run_unchecked(name, work, source, TurnIds::default())?;
+        if !changed.inclusion.calls.is_empty() {
+            return Err(Failed::at_limit(Cause::Denied, OUTSIDE_TRANSACTION.to_owned()));
+        }
         match missing_claim(name, &changed, &[]) {
             Some(reason) => Err(Failed::at_limit(Cause::Denied, reason)),
             None => Ok((answer, changed)),
@@ -190,12 +202,11 @@ impl Region {
     pub(super) fn staged_record(&self, journal: &Journal, name: &str) -> Option<Option<EntityRecord>> {
         let mut record = match journal.records().lookup(name) {
             RecordLookup::Known(record) => Some(record),
-            RecordLookup::Unread(unread) => self
-                .bundle
-                .fetched
-                .get(name)
-                .filter(|read| read.answers(&unread))
-                .map(|read| read.record.clone()),
+            // The table caches no record whose later events it has, so the region may have read this one before.
+            RecordLookup::Unread(unread) => {
+                let fetched = self.bundle.fetched.get(name).filter(|read| read.answers(&unread));
+                fetched.map(|read| read.record.clone()).or_else(|| Some(unread.read_cached(name)?.record))
+            }
         };
         for change in self.owner.unapplied(journal.succession()) {
             match change {

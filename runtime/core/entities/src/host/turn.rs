@@ -61,6 +61,10 @@ pub(crate) fn run_turn(
         changed.undone = Some(if is_torn { UndoneTurn::Torn } else { UndoneTurn::Intact });
         return Ok((answer, changed));
     }
+    if !turn.included.is_empty() {
+        changed.inclusion.calls = std::mem::take(&mut turn.included);
+        changed.inclusion.ids = turn.ids.get_mut().used().to_vec();
+    }
     let imported_number = turn.imported_number;
     changed.skipped_numbers = imported_number.map_or(0, |number| saving.skip_to(number));
     let history =

@@ -12,6 +12,7 @@ pub(crate) mod gateway;
 pub(crate) mod history;
 pub(crate) mod idempotency;
 pub(crate) mod import;
+pub(crate) mod included_calls;
 pub(crate) mod index_error;
 pub(crate) mod indexes;
 pub(crate) mod interfaces;

@@ -12,7 +12,9 @@ use synod_protocols::shard::transaction::{ChainRank, OutboxTraffic};
 use synod_wire::error::Cause;
 use synod_wire::{Encodable, WireId, decode, encode_body, encode_named};
 
+use crate::messages::included_calls::IncludedCalls;
 use crate::model::error_answer::is_error;
+use crate::model::transaction_call::{Inclusion, TransactionCall};
 
 /// A [`TransactionRequest`] from a caller.
 pub(crate) const TRANSACT: u32 = number_of("synod.transactions.Request");
@@ -34,19 +36,6 @@ pub(crate) const REQUEST_BYTES_MAX: usize = 256 << 10;
 pub(crate) const ANSWERS_BYTES_MAX: usize = 60 << 10;
 /// Maximum deadline.
 pub(crate) const LIMIT_MAX_MS: u64 = 60_000;
-
-/// One message of a transaction.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct TransactionCall {
-    /// Its place as the caller wrote it.
-    pub(crate) position: u8,
-    pub(crate) entity: String,
-    pub(crate) message: u32,
-    pub(crate) body: Bytes,
-    /// Whether its answer is a `Result`.
-    pub(crate) is_fallible: bool,
-    pub(crate) ranks_last: bool,
-}
 
 /// Begins a transaction. It is addressed to the entity of its first call.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -86,13 +75,19 @@ pub(crate) struct TransactionChain {
     /// Whether a handler has told or published something, which no abort undoes. It needs format level 5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_told: bool,
+    /// All calls that handlers are known to include, also those of earlier links. It needs format level 5.
+    #[serde(default, skip_serializing_if = "IncludedCalls::is_empty")]
+    pub(crate) included: IncludedCalls,
+    /// The refusal of an included call. It counts only once all earlier handlers have included the same calls as before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) open_refusal: Option<TransactionReply>,
 }
 
 /// Lets each link look for an earlier attempt, whose first message may have been another.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct KeySearch {
     pub(crate) key: String,
-    /// The calls of all links so far.
+    /// The caller's calls in all links so far.
     pub(crate) passed: Vec<TransactionCall>,
 }
 
@@ -152,6 +147,8 @@ pub(crate) enum TransactionReply {
     OverShare,
     /// The encoded reply to a chain in which a handler has told or published something. It needs format level 5.
     AfterTell(Bytes),
+    /// An encoded [`Inclusion`] that the chain lacks. The first link begins a further attempt, so no caller gets it. It needs format level 5.
+    Included(Bytes),
 }
 
 /// Asks the host of a shard for its intents: all, or those of one transaction. `None` if the node is not the host.
@@ -178,7 +175,7 @@ pub struct OpenTransaction {
     pub id: String,
     /// The number of this part, from 0 on.
     pub link: u8,
-    /// The entities that it locks here, as `kind/id`.
+    /// The entities that it locks here, as `kind/id`. A part 0 without changes may only wait for the decision, and lock nothing.
     pub locked: Vec<String>,
     /// The next entity.
     pub waits_for: String,
@@ -218,6 +215,15 @@ impl TransactionCall {
         answers.push((self.position, answer));
         Ok(())
     }
+
+    /// The same for an included call, whose answer nobody reads unless it is a refusal.
+    pub(crate) fn accept_unread(&self, answer: Bytes, bytes_max: usize) -> Result<(), TransactionReply> {
+        if self.is_fallible && is_error(&answer) {
+            self.accept(answer, &mut Vec::new(), bytes_max)
+        } else {
+            Ok(())
+        }
+    }
 }
 
 impl TransactionReply {
@@ -233,12 +239,72 @@ impl TransactionReply {
             _ => self,
         }
     }
+
+    /// The position of the call that has refused or failed.
+    pub(crate) const fn position(&self) -> Option<u8> {
+        if let Self::Refused(position, _) | Self::Failed(position, _) = self { Some(*position) } else { None }
+    }
+
+    /// Gives the refusal or failure of an included call the position of the caller's call that has led to it.
+    pub(crate) fn for_caller(mut self, included: &IncludedCalls) -> Self {
+        if let Self::Refused(position, _) | Self::Failed(position, _) = &mut self {
+            *position = included.origin_of(*position);
+        }
+        self
+    }
+
+    /// The inclusion for which an attempt was aborted.
+    pub(crate) fn inclusion(&self) -> Option<Inclusion> {
+        match self {
+            Self::Included(inclusion) => decode(inclusion, usize::MAX).ok(),
+            Self::AfterTell(reply) => decode::<Self>(reply, usize::MAX).ok()?.inclusion(),
+            _ => None,
+        }
+    }
+
+    /// Wraps it in an [`TransactionReply::AfterTell`] if a handler `has_told` something.
+    pub(crate) fn noting_tell(self, has_told: bool) -> Self {
+        if has_told { Self::AfterTell(encode_body(&self)) } else { self }
+    }
 }
 
 impl TransactionChain {
-    /// By position, unless it has a field that follows an absent one.
+    /// By position, unless it has a key, or a field that follows an absent one.
     pub(crate) fn encode(&self) -> Bytes {
-        if self.search.is_some() || self.has_told { encode_keyed(self) } else { encode_body(self) }
+        match self {
+            Self { search: Some(_), .. } | Self { has_told: true, .. } => encode_keyed(self),
+            Self { included, .. } if included.is_empty() => encode_body(self),
+            // The tuple has the absent fields too. Their names would double the size of each call.
+            Self {
+                id,
+                calls,
+                holders,
+                answers,
+                key,
+                refusal,
+                deadline_ms,
+                is_foreign,
+                left_ms,
+                search,
+                has_told,
+                included,
+                open_refusal,
+            } => encode_body(&(
+                id,
+                calls,
+                holders,
+                answers,
+                key,
+                refusal,
+                deadline_ms,
+                is_foreign,
+                left_ms,
+                search,
+                has_told,
+                included,
+                open_refusal,
+            )),
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_actors::actor::{Accepts, RemoteMessage, number_of};
@@ -22,8 +23,9 @@ use crate::model::error_answer::is_error;
 use crate::model::one_way::check_infallible;
 use crate::model::settings::EntitySettings;
 use crate::model::state_version::StateVersion;
+use crate::model::transaction_call::TransactionCall;
 use crate::model::turn_rows::TurnRows;
-use crate::model::unique_ids::UniqueIds;
+use crate::model::unique_ids::{TurnIds, UniqueIds};
 use crate::persistence::change::EntityAction;
 use crate::persistence::outbox::OutboxMessage;
 use crate::persistence::starting_state::StartingState;
@@ -149,6 +151,9 @@ pub(crate) struct EntityTurn {
     /// The node to which references in events are bound.
     pub(crate) node: Option<AnyNode>,
     pub(crate) actions: Vec<EntityAction>,
+    /// The calls that it adds to its transaction.
+    pub(crate) included: Vec<TransactionCall>,
+    pub(crate) ids: Mutex<TurnIds>,
     pub(crate) start: StartingState,
     pub(crate) rows: TurnRows,
     pub(crate) json_answer: Option<JsonAnswer>,
@@ -176,6 +181,8 @@ impl EntityTurn {
             settings,
             node: None,
             actions: Vec::new(),
+            included: Vec::new(),
+            ids: Mutex::default(),
             start: StartingState::Disabled,
             rows: TurnRows::default(),
             json_answer: None,
@@ -390,7 +397,7 @@ impl<E: Entity> Live<'_, E> {
     /// It has 64 random bits, but is no secret. In a simulation the seed decides it. Put it into an event to keep it.
     #[must_use]
     pub fn new_unique_id(&self) -> u64 {
-        self.turn.settings.expect::<UniqueIds>().next(self.turn.token)
+        self.turn.ids.lock().next(|| self.turn.settings.expect::<UniqueIds>().next(self.turn.token))
     }
 
     /// The settings of this type that the host gave to [`Kinds::with_settings`](crate::model::kinds::registry::Kinds::with_settings).

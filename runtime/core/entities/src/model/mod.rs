@@ -16,6 +16,7 @@ pub(crate) mod row_access;
 pub(crate) mod settings;
 pub(crate) mod state_version;
 pub(crate) mod stored_schema;
+pub(crate) mod transaction_call;
 pub(crate) mod turn_failure;
 pub(crate) mod turn_rows;
 pub(crate) mod typed;

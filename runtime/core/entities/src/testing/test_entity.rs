@@ -17,6 +17,7 @@ use synod_wire::error::{AskError, Cause};
 use synod_wire::{Decoder, Form, SchemaNode, decode, encode};
 
 use crate::features::shard_turn::UndoneTurn;
+use crate::features::transactions::include::OUTSIDE_TRANSACTION;
 use crate::host::resident_entities::Resident;
 use crate::host::saving::Saving;
 use crate::host::turn::run_turn;
@@ -26,6 +27,7 @@ use crate::model::kinds::index_definition::EntityIndex;
 use crate::model::kinds::registry::{EntityWork, IncomingMessage, Kinds, Reaches};
 use crate::model::state_version::untagged;
 use crate::model::stored_schema::later_fields::LaterFields;
+use crate::model::transaction_call::Inclusion;
 use crate::model::turn_failure::Unhandled;
 use crate::model::turn_rows::TurnRows;
 use crate::model::typed::{EntityKind, HostedEntity, collections_of};
@@ -332,6 +334,19 @@ impl<E: Entity> TestEntity<E> {
     }
 
     pub(super) fn run(&mut self, work: EntityWork<'_>) -> Result<Bytes, AskError> {
+        let (answer, inclusion) = self.run_in_transaction(work)?;
+        assert!(
+            inclusion.calls.is_empty(),
+            "{}: {OUTSIDE_TRANSACTION}, here `TestTransaction::run`",
+            self.name
+        );
+        Ok(answer)
+    }
+
+    pub(super) fn run_in_transaction(
+        &mut self,
+        work: EntityWork<'_>,
+    ) -> Result<(Bytes, Inclusion), AskError> {
         let turn = self.converted_turn()?;
         // References in messages belong to no node.
         let (decoder, limit) = (&mut Decoder::new(Arc::new(())), Limits::default().message_bytes_max);
@@ -353,7 +368,7 @@ impl<E: Entity> TestEntity<E> {
         }
         self.write([changed.actions, changed.state].concat());
         self.drain_outbox();
-        Ok(answer)
+        Ok((answer, changed.inclusion))
     }
 
     pub(super) fn turn(&self) -> EntityTurn {

@@ -8,12 +8,13 @@ use synod_wire::decode;
 use synod_wire::error::{AskError, Cause};
 
 use crate::features::transactions::error::TransactionError;
+use crate::features::transactions::include::check_limits;
 use crate::features::transactions::typed::{Transactable, TransactionAnswers, TransactionCalls};
-use crate::messages::transactions::{
-    ANSWERS_BYTES_MAX, TRANSACT_STEP, TransactionCall, TransactionReply, TransactionRequest,
-};
+use crate::messages::included_calls::IncludedCalls;
+use crate::messages::transactions::{ANSWERS_BYTES_MAX, TRANSACT_STEP, TransactionReply, TransactionRequest};
 use crate::model::entity::Entity;
 use crate::model::kinds::registry::EntityWork;
+use crate::model::transaction_call::{Inclusion, TransactionCall};
 use crate::model::typed::HostedEntity;
 use crate::model::workflow_steps::error::CallError;
 use crate::testing::test_entity::TestEntity;
@@ -31,7 +32,7 @@ type Savepoint = (Vec<u8>, usize, usize);
 
 trait TestParticipant {
     /// `None` if the call is for another entity.
-    fn receive(&mut self, call: &TransactionCall) -> Option<Result<Bytes, AskError>>;
+    fn receive(&mut self, call: &TransactionCall) -> Option<Result<(Bytes, Inclusion), AskError>>;
     fn savepoint(&self) -> Savepoint;
     fn roll_back(&mut self, to: Savepoint);
 }
@@ -66,17 +67,40 @@ impl<'a> TestTransaction<'a> {
         let TransactionRequest { mut calls, .. } =
             decode(request, usize::MAX).expect("this version wrote it");
         calls.sort_unstable_by_key(|call| call.position);
-        let (savepoints, mut answers) =
-            (Vec::from_iter(self.entities.iter().map(|it| it.savepoint())), Vec::new());
-        let ran = calls.iter().try_for_each(|call| {
-            let answer = self.entities.iter_mut().find_map(|entity| entity.receive(call));
-            let answer =
-                answer.unwrap_or_else(|| panic!("the transaction lacks {}: add it by `with`", call.entity));
-            call.accept(answer.map_err(|error| call.failure(error.cause))?, &mut answers, ANSWERS_BYTES_MAX)
-        });
-        let Err(abort) = ran else { return TransactionReply::done(answers) };
+        let savepoints = Vec::from_iter(self.entities.iter().map(|it| it.savepoint()));
+        let mut included = IncludedCalls::default();
+        let abort = match self.run_calls(&calls, &mut included) {
+            Ok(answers) => return TransactionReply::done(answers),
+            Err(abort) => abort,
+        };
         self.entities.into_iter().zip(savepoints).for_each(|(entity, savepoint)| entity.roll_back(savepoint));
-        abort
+        abort.for_caller(&included)
+    }
+
+    /// Gives the answers to the caller's calls, each with its position.
+    fn run_calls(
+        &mut self,
+        given: &[TransactionCall],
+        included: &mut IncludedCalls,
+    ) -> Result<Vec<(u8, Bytes)>, TransactionReply> {
+        let mut answers = Vec::new();
+        for position in 0.. {
+            let Some(call) = given.iter().chain(included.calls()).nth(position).cloned() else { break };
+            let ran = self.entities.iter_mut().find_map(|entity| entity.receive(&call));
+            let ran =
+                ran.unwrap_or_else(|| panic!("the transaction lacks {}: add it by `with`", call.entity));
+            let (answer, inclusion) = ran.map_err(|error| call.failure(error.cause))?;
+            if included.contains(call.position) {
+                call.accept_unread(answer, ANSWERS_BYTES_MAX)?;
+            } else {
+                call.accept(answer, &mut answers, ANSWERS_BYTES_MAX)?;
+            }
+            if !inclusion.calls.is_empty() {
+                included.replace(given.len(), Inclusion { by: call.position, ..inclusion });
+                check_limits(given, included, usize::MAX).map_err(|_| call.failure(Cause::TooLarge))?;
+            }
+        }
+        Ok(answers)
     }
 }
 
@@ -106,8 +130,9 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
 }
 
 impl<E: Entity> TestParticipant for TestEntity<E> {
-    fn receive(&mut self, call: &TransactionCall) -> Option<Result<Bytes, AskError>> {
-        (*call.entity == *self.name).then(|| self.run(EntityWork::Message(call.message, &call.body)))
+    fn receive(&mut self, call: &TransactionCall) -> Option<Result<(Bytes, Inclusion), AskError>> {
+        (*call.entity == *self.name)
+            .then(|| self.run_in_transaction(EntityWork::Message(call.message, &call.body)))
     }
 
     fn savepoint(&self) -> Savepoint {

@@ -22,11 +22,10 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::features::transactions::error::TransactionError;
 use crate::features::transactions::retries::verified;
 use crate::features::transactions::typed::{Transactable, TransactionAnswers, TransactionCalls};
-use crate::messages::transactions::{
-    LIMIT_MAX_MS, REQUEST_MARK, TRANSACT, TransactionCall, TransactionReply,
-};
+use crate::messages::transactions::{LIMIT_MAX_MS, REQUEST_MARK, TRANSACT, TransactionReply};
 use crate::messages::unique_values::{READ_CLAIM, READ_DECLARED, needs_all_claims};
 use crate::model::entity::millis;
+use crate::model::transaction_call::TransactionCall;
 use crate::naming::placement_key::shard_of;
 use crate::persistence::side_records::is_label;
 use crate::routing::handle::Entities;

@@ -1,12 +1,22 @@
 //! The checks of a shard before it runs a link. A transaction that passes cannot get stuck at a kind that no pool has.
 
 use synod_actors::entity_name::{ID_BYTES_MAX, is_kind, kind_of};
+use synod_wire::decode;
 use synod_wire::error::Cause;
 
 use crate::features::transactions::link_turn::LinkTurn;
-use crate::messages::transactions::{MESSAGES_MAX, TransactionCall};
+use crate::messages::transactions::{MESSAGES_MAX, TransactionRequest};
+use crate::model::transaction_call::TransactionCall;
 use crate::model::turn_failure::Unhandled;
 use crate::routing::pools::Pools;
+
+/// Fails unless the calls have the positions from 0 on. A higher one would count as included, and have the rights of a handler.
+pub(super) fn read_request(encoded: &[u8]) -> Result<TransactionRequest, Cause> {
+    let request: TransactionRequest = decode(encoded, usize::MAX).map_err(|_| Cause::Decode)?;
+    let has = |position| request.calls.iter().any(|call| usize::from(call.position) == position);
+    let is_sound = request.calls.len() <= MESSAGES_MAX && (0..request.calls.len()).all(has);
+    if is_sound { Ok(request) } else { Err(Cause::Decode) }
+}
 
 /// Whether calls from a peer can be a chain that begins at `entity`. One that returned to an entity would wait for its own lock.
 pub(super) fn is_chain(calls: &[TransactionCall], entity: &str) -> bool {
@@ -39,5 +49,32 @@ pub(super) fn check_known(turn: &dyn LinkTurn, entity: &str) -> Result<(), Unhan
         Some(true) => Ok(()),
         Some(false) => Err(Cause::Unsupported.into()),
         None => Err(Unhandled::Paged),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use synod_wire::encode_body;
+
+    use super::*;
+
+    #[test]
+    fn a_request_cannot_choose_its_positions() {
+        let call = |position: &u8| TransactionCall {
+            position: *position,
+            entity: "order/1".to_owned(),
+            message: 0,
+            body: Bytes::new(),
+            is_fallible: false,
+            ranks_last: false,
+        };
+        for (positions, is_read) in
+            [(&[2, 0, 1][..], true), (&[1], false), (&[0, 200], false), (&[0, 0], false)]
+        {
+            let calls = positions.iter().map(call).collect();
+            let request = encode_body(&TransactionRequest { calls, key: None, limit_ms: 1, share: None });
+            assert_eq!(read_request(&request).is_ok(), is_read, "{positions:?}");
+        }
     }
 }

@@ -76,7 +76,7 @@ impl ChainMessages {
         self.messages
     }
 
-    /// Gives the id of the new part. Each holder has a call of its own, so a chain stays within its limit.
+    /// Gives the id of the new part. Each holder but the first has a call of its own, so a chain stays within its limit.
     fn add_holder(&mut self, mut id: IntentId, holder: (String, bool)) -> Option<IntentId> {
         if let Some(&at) = self.decisions.get(&id) {
             let copy = OutboxMessage { to: holder.0, ..self.messages[at].clone() };

@@ -1,12 +1,14 @@
 //! Takes erased entities out of the open transactions of a backup, so that a restore does not write their data again.
 
 use bytes::Bytes;
+use synod_wire::error::Cause;
 use synod_wire::{decode, encode_body};
 
 use crate::features::transactions::intent::Intent;
 use crate::features::unique_upkeep::free_in_place_of;
-use crate::messages::transactions::{TransactionCall, TransactionChain, TransactionRequest};
+use crate::messages::transactions::{IntentDecision, TransactionChain, TransactionReply, TransactionRequest};
 use crate::messages::workflows::WITHDRAWN;
+use crate::model::transaction_call::TransactionCall;
 use crate::persistence::change::{EntityAction, ShardChange};
 use crate::persistence::journal::Journal;
 use crate::persistence::outbox::OutboxMessage;
@@ -44,14 +46,26 @@ pub(crate) fn intents_without(
 /// An encoded chain whose remaining calls to erased entities fail, which aborts its transaction. `None` if it has no such call.
 pub(crate) fn chain_without(body: &[u8], is_erased: &dyn Fn(&str) -> bool) -> Option<Bytes> {
     let mut chain = decode::<TransactionChain>(body, usize::MAX).ok()?;
-    let is_changed = withdraw_calls(&mut chain.calls, is_erased);
+    let is_changed = withdraw_calls(chain.calls.iter_mut().chain(chain.included.calls_mut()), is_erased);
     is_changed.then(|| chain.encode())
 }
 
 /// The same for the request of a workflow.
 pub(crate) fn request_without(body: &[u8], is_erased: &dyn Fn(&str) -> bool) -> Option<Bytes> {
     let mut request = decode::<TransactionRequest>(body, usize::MAX).ok()?;
-    withdraw_calls(&mut request.calls, is_erased).then(|| encode_body(&request))
+    withdraw_calls(request.calls.iter_mut(), is_erased).then(|| encode_body(&request))
+}
+
+/// An encoded decision without the calls for a further attempt, which no restored shard begins. `None` if it has none for an erased entity.
+pub(crate) fn decision_without(body: &[u8], is_erased: &dyn Fn(&str) -> bool) -> Option<Bytes> {
+    let decision = decode::<IntentDecision>(body, usize::MAX).ok()?;
+    let inclusion = decision.reply.as_ref()?.inclusion()?;
+    let reply = Some(TransactionReply::Failed(0, Cause::Timeout.code()));
+    inclusion
+        .calls
+        .iter()
+        .any(|it| is_erased(&it.entity))
+        .then(|| encode_body(&IntentDecision { reply, ..decision }))
 }
 
 fn send_in(change: &ShardChange) -> Option<&OutboxMessage> {
@@ -68,9 +82,12 @@ fn left_by_erasure(entity: &str, change: ShardChange) -> Option<ShardChange> {
 }
 
 /// Says whether there was a call to an erased entity.
-fn withdraw_calls(calls: &mut [TransactionCall], is_erased: &dyn Fn(&str) -> bool) -> bool {
+fn withdraw_calls<'a>(
+    calls: impl Iterator<Item = &'a mut TransactionCall>,
+    is_erased: &dyn Fn(&str) -> bool,
+) -> bool {
     let mut is_changed = false;
-    for call in calls.iter_mut().filter(|call| is_erased(&call.entity)) {
+    for call in calls.filter(|call| is_erased(&call.entity)) {
         call.message = WITHDRAWN;
         call.body = Bytes::new();
         is_changed = true;

@@ -32,8 +32,8 @@ pub enum TransactionError {
     /// The transaction was not delivered or not answered. Repeating it with the same idempotency key is safe.
     #[error("{0}")]
     Ask(#[from] AskError),
-    /// A host of release 0.4.0 has just started, and has not learned the cluster's format level.
-    #[error("a host does not run transactions yet: try again")]
+    /// The upgrade from 0.4.0 is not finished. A handler has included a message for another shard, or a host of 0.4.0 has just started.
+    #[error("a host cannot run this transaction yet: try again, or finish the upgrade")]
     Unavailable,
     /// Nothing was sent.
     #[error("a transaction has at most 64 messages, with 256 KiB in all")]
@@ -91,6 +91,8 @@ impl TransactionError {
     }
 
     /// The message that aborted it. Messages count from 0 as they are written, through all tuples and lists.
+    ///
+    /// For an [included](crate::model::entity::Live::include) message, it is your message that has led to it.
     #[must_use]
     pub const fn position(&self) -> Option<usize> {
         match self {
@@ -143,7 +145,7 @@ impl TransactionReply {
             Self::Unavailable => TransactionError::Unavailable,
             Self::Resolved => TransactionError::Resolved,
             Self::OverShare => TransactionError::OverShare,
-            Self::AfterTell(_) => AskError::unknown(Cause::Decode).into(),
+            Self::AfterTell(_) | Self::Included(_) => AskError::unknown(Cause::Decode).into(),
         })
     }
 

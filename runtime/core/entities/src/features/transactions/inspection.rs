@@ -48,7 +48,7 @@ pub(crate) fn open_in(journal: &Journal, now_ms: u64) -> Vec<OpenTransaction> {
 /// The id of the transaction that locks an entity.
 pub(crate) fn holder_of(journal: &Journal, entity: &str) -> Option<String> {
     let mut intents = Intent::all_in(journal).flatten();
-    let ((id, _), _) = intents.find(|(_, intent)| intent.entities.iter().any(|it| it == entity))?;
+    let ((id, _), _) = intents.find(|(_, intent)| intent.locked().iter().any(|it| it == entity))?;
     Some(format!("{id:016x}"))
 }
 

@@ -23,7 +23,7 @@ use crate::persistence::rows::keys::{RowSpace, RowSpan};
 /// A transaction, and the number of a link.
 pub(super) type IntentId = (u64, u8);
 
-/// It is stored by position, or by names with a key or a refusal. So add fields only at the end, and rename none, also in its parts.
+/// It is stored by position, or by names with a key or a flag. So add fields only at the end, and rename none, also in its parts.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Intent {
     pub(super) entities: Vec<String>,
@@ -36,9 +36,12 @@ pub(super) struct Intent {
     pub(super) later: (String, Option<String>),
     /// Milliseconds since 1970.
     pub(super) prepared_ms: u64,
-    /// Whether the chain goes on only to look for an earlier attempt.
+    /// Whether the chain goes on only to look for an earlier attempt, or to confirm a refusal.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_refused: bool,
+    /// Whether it only waits for the decision on behalf of the caller. It needs format level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_unlocked: bool,
 }
 
 /// Where the reply goes.
@@ -55,6 +58,10 @@ pub(super) enum TransactionCaller {
 }
 
 impl Intent {
+    pub(super) fn locked(&self) -> &[String] {
+        if self.is_unlocked { &[] } else { &self.entities }
+    }
+
     /// Leaves out the entries of feeds, because the owner that commits may have other feeds. Saved states are optional, and stay in memory.
     pub(super) fn pack_turns(entities: &[String], turns: &[TentativeTurn]) -> Vec<(usize, u64, Bytes)> {
         let is_stored = |it: &&ShardChange| !matches!(it, ShardChange::Entity { name, .. } if kind_of_segment(name).is_some());
@@ -97,8 +104,8 @@ impl Intent {
     }
 
     pub(super) fn store(&self, id: IntentId) -> ShardChange {
-        let value =
-            if self.key.is_some() || self.is_refused { encode_keyed(self) } else { encode_body(self) };
+        let is_named = self.key.is_some() || self.is_refused || self.is_unlocked;
+        let value = if is_named { encode_keyed(self) } else { encode_body(self) };
         RowUpdate::Put { key: key_of(id), value }.into()
     }
 

@@ -42,6 +42,7 @@ impl TransactionKey {
             | TransactionReply::Unavailable
             | TransactionReply::OverShare
             | TransactionReply::AfterTell(_)
+            | TransactionReply::Included(_)
             | TransactionReply::IfRepeated(..) => {
                 return None;
             }

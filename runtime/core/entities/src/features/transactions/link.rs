@@ -6,24 +6,28 @@ use synod_actors::entity_name::kind_of;
 use synod_actors::overload::PossibleEffect;
 use synod_protocols::Timestamp;
 use synod_protocols::shard::MessageId;
-use synod_protocols::shard::transaction::{LinkPlace, LinkVote, LockClaim, is_expired, link_length};
+use synod_protocols::shard::transaction::{
+    ChainRank, LinkPlace, LinkVote, LockClaim, is_expired, link_length,
+};
+use synod_wire::encode_body;
 use synod_wire::error::Cause;
 
 use crate::features::idempotency::handling::IdempotencyKeys;
 use crate::features::shard_turn::ShardTurn;
 use crate::features::transactions::checks::check_known;
+use crate::features::transactions::include::{check_bytes, check_limits};
 use crate::features::transactions::kept_reply::earlier_reply;
 use crate::features::transactions::link_turn::{LinkTurn, TentativeTurn};
 use crate::features::transactions::retries::{all_calls, kept_calls};
 use crate::features::unique_upkeep::{is_for_owner, missing_claim};
 use crate::limits::caller_shares::{KEPT_ADVICE, KeptShares, OVER_SHARE};
 use crate::messages::import::PUT_LINES;
-use crate::messages::transactions::{
-    ANSWERS_BYTES_MAX, TransactionCall, TransactionChain, TransactionKey, TransactionReply,
-};
+use crate::messages::transactions::{ANSWERS_BYTES_MAX, TransactionChain, TransactionKey, TransactionReply};
 use crate::model::entity::millis;
 use crate::model::options::limit_factor;
+use crate::model::transaction_call::{Inclusion, TransactionCall};
 use crate::model::turn_failure::Unhandled;
+use crate::model::unique_ids::TurnIds;
 use crate::naming::placement_key::shard_of;
 use crate::persistence::change::size_of_all;
 use crate::persistence::side_records::SideRecord;
@@ -37,7 +41,7 @@ const FULL_RUN_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct ChainLink {
     /// What goes on to the next link.
     pub(super) chain: TransactionChain,
-    /// By position. There is at least one.
+    /// By position. There is at least one, unless the link only waits for the decision.
     calls: Vec<TransactionCall>,
     pub(super) claim: LockClaim<String>,
     /// If this link has to keep the reply under it.
@@ -68,12 +72,8 @@ pub(super) enum LinkObstacle {
 impl ChainLink {
     /// Takes the calls of this shard from a chain that has some.
     pub(super) fn take(turn: &dyn ShardTurn, message: MessageId, mut chain: TransactionChain) -> Self {
-        let shard = turn.shard();
-        let length = link_length(&chain.calls, chain.holders.len(), |call| {
-            let is_here = shard.kinds.find(kind_of(&call.entity)).is_some()
-                && shard_of(call.entity.as_bytes(), shard.shards) == shard.number;
-            is_here.then(|| call.rank())
-        });
+        let length =
+            link_length(&chain.calls, chain.holders.len(), |call| is_here(turn, call).then(|| call.rank()));
         let later = chain.calls.split_off(length);
         let mut calls = std::mem::replace(&mut chain.calls, later);
         let mut entities: Vec<String> = calls.iter().map(|call| call.entity.clone()).collect();
@@ -84,11 +84,32 @@ impl ChainLink {
         let mut key = chain.key.take_if(|_| calls[0].position == 0);
         let mut records = Vec::from_iter(key.as_ref().map(|key| key.record.clone()));
         if let Some(search) = &mut chain.search {
-            search.passed.extend_from_slice(&calls);
-            records = claim.entities.iter().map(|it| SideRecord::Answer.name(it, &search.key)).collect();
+            let given = &calls[..calls.partition_point(|call| !chain.included.contains(call.position))];
+            search.passed.extend_from_slice(given);
+            let entities = claim.entities.iter().filter(|it| given.iter().any(|call| call.entity == **it));
+            records = entities.map(|it| SideRecord::Answer.name(it, &search.key)).collect();
             key.iter_mut().for_each(|key| key.calls = kept_calls(&all_calls(&chain)));
         }
         Self { chain, calls, claim, key, records, turns: Vec::new(), cold: None }
+    }
+
+    /// The first link of a chain that begins at another entity than `addressed`, which has the request. It runs and locks nothing.
+    pub(super) fn without_calls(message: MessageId, addressed: &str, chain: TransactionChain) -> Self {
+        let entities = vec![addressed.to_owned()];
+        let claim = LockClaim { message, entities, rank: ChainRank::Usual, takes_locks: false };
+        Self {
+            chain,
+            calls: Vec::new(),
+            claim,
+            key: None,
+            records: Vec::new(),
+            turns: Vec::new(),
+            cold: None,
+        }
+    }
+
+    pub(super) const fn has_calls(&self) -> bool {
+        !self.calls.is_empty()
     }
 
     pub(super) fn place(&self) -> LinkPlace {
@@ -120,7 +141,38 @@ impl ChainLink {
             return Err(LinkObstacle::Vote(LinkVote::Refused, refusal));
         }
         self.prefetch(turn)?;
-        self.run_calls(turn, u64::MAX).inspect_err(|_| turn.discard(std::mem::take(&mut self.turns)))
+        let answered = self.chain.answers.len();
+        let ran = self.run_calls(turn, None);
+        if ran.is_err() || self.chain.open_refusal.is_some() {
+            turn.discard(std::mem::take(&mut self.turns));
+            self.chain.answers.truncate(answered);
+        }
+        let is_included =
+            |reply: &TransactionReply| reply.position().is_some_and(|it| self.chain.included.contains(it));
+        let refusal = match ran {
+            Ok(()) => self.chain.open_refusal.take(),
+            Err(LinkObstacle::Vote(LinkVote::Refused, reply)) if is_included(&reply) => Some(reply),
+            Err(obstacle) => return Err(obstacle),
+        };
+        refusal.map_or(Ok(()), |refusal| self.confirm(refusal))
+    }
+
+    /// Turns the chain into one that carries this reply to its end. Only the caller's calls may still find a key.
+    pub(super) fn refuse(&mut self, reply: TransactionReply) {
+        let included = std::mem::take(&mut self.chain.included);
+        self.chain.calls.retain(|call| !included.contains(call.position));
+        self.chain.open_refusal = None;
+        self.chain.refusal = Some(reply.for_caller(&included));
+    }
+
+    /// An included call has refused. The chain keeps its locks until all earlier handlers have run, because they may no longer include it.
+    fn confirm(&mut self, refusal: TransactionReply) -> Result<(), LinkObstacle> {
+        self.chain.calls.retain(|call| Some(call.position) < refusal.position());
+        if self.chain.calls.is_empty() {
+            return Err(LinkObstacle::Vote(LinkVote::Refused, refusal));
+        }
+        self.chain.open_refusal = Some(refusal);
+        Ok(())
     }
 
     /// Runs and undoes the cold call until memory has its rows, so that each missing block does not run all earlier calls again.
@@ -130,7 +182,7 @@ impl ChainLink {
             return Ok(());
         };
         let answered = self.chain.answers.len();
-        let is_cold = matches!(self.run_calls(turn, cold.needed), Err(LinkObstacle::Wait));
+        let is_cold = matches!(self.run_calls(turn, Some(cold.needed)), Err(LinkObstacle::Wait));
         turn.discard(std::mem::take(&mut self.turns));
         self.chain.answers.truncate(answered);
         self.cold = is_cold.then_some(cold);
@@ -146,8 +198,12 @@ impl ChainLink {
         let Self { chain, calls, claim, .. } = self;
         let stop =
             |call: &TransactionCall, cause| Err(LinkObstacle::Vote(LinkVote::Stopped, call.failure(cause)));
-        let is_closed =
-            |call: &&TransactionCall| chain.is_foreign && !turn.shard().kinds.is_open(kind_of(&call.entity));
+        // An included call has the rights of its handler.
+        let is_closed = |call: &&TransactionCall| {
+            chain.is_foreign
+                && !chain.included.contains(call.position)
+                && !turn.shard().kinds.is_open(kind_of(&call.entity))
+        };
         if let Some(call) = calls.iter().find(is_closed) {
             return stop(call, Cause::Denied);
         }
@@ -182,7 +238,7 @@ impl ChainLink {
             let locked = calls.iter().find(|call| turn.locks().is_locked(&call.entity));
             return stop(locked.unwrap_or(&calls[0]), Cause::Timeout);
         }
-        if claim.takes_locks && intents_bytes > INTENTS_BYTES_MAX * limit_factor(turn.shard().shards) {
+        if claim.takes_locks && !has_room_for_intent(turn, intents_bytes) {
             return stop(&calls[0], Cause::MailboxFull);
         }
         let is_ready = !is_blocked && turn.fetch(&claim.entities, &self.records);
@@ -198,61 +254,129 @@ impl ChainLink {
         }
     }
 
-    /// A round has room for twice the changes, since a feed may repeat them, and for the request and four copies of the answers.
-    /// `wanted` has a bit for the index of each call to run.
-    fn run_calls(&mut self, turn: &mut dyn LinkTurn, wanted: u64) -> Result<(), LinkObstacle> {
-        let round_bytes = turn.shard().round_bytes_max;
-        let settings = turn.shard().kinds.settings.clone();
-        let calls = self
-            .calls
-            .iter()
-            .enumerate()
-            .map(|(at, call)| (1_u64 << at, call))
-            .filter(|it| it.0 & wanted != 0);
-        let claims = calls.clone().filter(|it| is_for_owner(&settings, it.1));
-        let mut writers = 0_u64;
-        for (bit, call) in calls.clone().filter(|it| !is_for_owner(&settings, it.1)).chain(claims) {
-            debug_assert!(!turn.is_locked(&call.entity), "no handler sees the changes of an intent");
-            let refused = |reply| LinkObstacle::Vote(LinkVote::Refused, reply);
-            let turns_before = self.turns.len();
-            let writes_before = PossibleEffect::begun_on_thread();
-            let answer = turn.run_call(call, &mut self.turns);
-            self.chain.has_told |=
-                PossibleEffect::begun_on_thread() != writes_before && turn.shard().system.may_write_level_5();
-            if answer == Err(Unhandled::Paged) {
-                let own: u64 = calls.clone().filter(|it| it.1.entity == call.entity).map(|it| it.0).sum();
-                let needed = bit | (own & writers);
-                let is_repeated = self.cold.is_some_and(|it| it.needed == needed);
-                self.cold = Some(ColdCall { needed, at: turn.shard().system.core.now(), is_repeated });
-            } else if self.turns.len() > turns_before {
-                writers |= bit;
-            }
-            let answer = answer.map_err(|it| obstacle(LinkVote::Refused, call, it))?;
-            let most = ANSWERS_BYTES_MAX.min(round_bytes / 16);
-            let accepted = call.accept(answer, &mut self.chain.answers, most);
-            if matches!(accepted, Err(TransactionReply::Failed(..))) {
-                let reason = format!("its answers take more than {most} bytes: read large values outside it");
-                turn.warn(&call.entity, "a transaction fails", &reason);
-            }
-            accepted.map_err(refused)?;
-            let bytes: usize = self.turns.iter().map(|it| size_of_all(&it.changed.actions)).sum();
-            if bytes > round_bytes / 4 {
-                let reason =
-                    format!("it changes {bytes} bytes in one shard, and the maximum is {}", round_bytes / 4);
-                turn.warn(&call.entity, "a transaction fails", &reason);
-                return Err(refused(call.failure(Cause::TooLarge)));
-            }
-            if let Some(last) = self.turns.last() {
-                if let Some(reason) = missing_claim(&last.entity, &last.changed, &self.calls) {
-                    turn.warn(&call.entity, "a transaction fails", &reason);
-                    return Err(refused(call.failure(Cause::Denied)));
+    /// Runs the calls by position, and claims last. A prefetch runs `only` the indexes that have a bit, and ignores included calls.
+    fn run_calls(&mut self, turn: &mut dyn LinkTurn, only: Option<u64>) -> Result<(), LinkObstacle> {
+        let (settings, mut writers) = (turn.shard().kinds.settings.clone(), 0);
+        for runs_claims in [false, true] {
+            let mut index = 0;
+            // The handlers may add to the list.
+            while let Some(call) = self.calls.get(index) {
+                if only.is_none_or(|bits| bits >> index & 1 == 1)
+                    && is_for_owner(&settings, call) == runs_claims
+                {
+                    let inclusion = self.run_call(turn, index, &mut writers)?;
+                    if only.is_none() && !self.chain.included.agrees_with(&inclusion) {
+                        self.include(turn, inclusion)?;
+                    }
                 }
-                let admitted = turn.admit_sends(self.claim.message.sender, &last.changed.actions);
-                admitted.map_err(|it| obstacle(LinkVote::Refused, call, it))?;
+                index += 1;
             }
         }
         Ok(())
     }
+
+    /// `writers` has a bit for the index of each call that has changed its entity.
+    ///
+    /// A round has room for twice the changes, since a feed may repeat them, and for the request and four copies of the answers.
+    fn run_call(
+        &mut self,
+        turn: &mut dyn LinkTurn,
+        index: usize,
+        writers: &mut u64,
+    ) -> Result<Inclusion, LinkObstacle> {
+        let (call, round_bytes) = (&self.calls[index], turn.shard().round_bytes_max);
+        debug_assert!(!turn.is_locked(&call.entity), "no handler sees the changes of an intent");
+        let refused = |reply| LinkObstacle::Vote(LinkVote::Refused, reply);
+        let turns_before = self.turns.len();
+        let writes_before = PossibleEffect::begun_on_thread();
+        let ids = TurnIds::repeating(self.chain.included.ids_of(call.position));
+        let ran = turn.run_call(call, ids, &mut self.turns);
+        self.chain.has_told |=
+            PossibleEffect::begun_on_thread() != writes_before && turn.shard().system.may_write_level_5();
+        if matches!(ran, Err(Unhandled::Paged)) {
+            let own = self.calls.iter().enumerate().filter(|(_, it)| it.entity == call.entity);
+            let needed = 1 << index | (own.map(|(at, _)| 1 << at).sum::<u64>() & *writers);
+            let is_repeated = self.cold.is_some_and(|it| it.needed == needed);
+            self.cold = Some(ColdCall { needed, at: turn.shard().system.core.now(), is_repeated });
+        } else if self.turns.len() > turns_before {
+            *writers |= 1 << index;
+        }
+        let (answer, inclusion) = ran.map_err(|it| obstacle(LinkVote::Refused, call, it))?;
+        let most = ANSWERS_BYTES_MAX.min(round_bytes / 16);
+        let accepted = if self.chain.included.contains(call.position) {
+            call.accept_unread(answer, most)
+        } else {
+            call.accept(answer, &mut self.chain.answers, most)
+        };
+        if matches!(accepted, Err(TransactionReply::Failed(..))) {
+            let reason = format!("its answers take more than {most} bytes: read large values outside it");
+            turn.warn(&call.entity, "a transaction fails", &reason);
+        }
+        accepted.map_err(refused)?;
+        let bytes: usize = self.turns.iter().map(|it| size_of_all(&it.changed.actions)).sum();
+        if bytes > round_bytes / 4 {
+            let reason =
+                format!("it changes {bytes} bytes in one shard, and the maximum is {}", round_bytes / 4);
+            turn.warn(&call.entity, "a transaction fails", &reason);
+            return Err(refused(call.failure(Cause::TooLarge)));
+        }
+        if let Some(last) = self.turns.last() {
+            if let Some(reason) = missing_claim(&last.entity, &last.changed, &self.calls) {
+                turn.warn(&call.entity, "a transaction fails", &reason);
+                return Err(refused(call.failure(Cause::Denied)));
+            }
+            let admitted = turn.admit_sends(self.claim.message.sender, &last.changed.actions);
+            admitted.map_err(|it| obstacle(LinkVote::Refused, call, it))?;
+        }
+        Ok(inclusion)
+    }
+
+    /// A handler has included other calls than the chain has. The only link of a chain takes them if they are for this shard.
+    fn include(&mut self, turn: &mut dyn LinkTurn, inclusion: Inclusion) -> Result<(), LinkObstacle> {
+        let (position, round_bytes) = (inclusion.by, turn.shard().round_bytes_max);
+        let too_large = |turn: &mut dyn LinkTurn, addressed: &str, reason: String| {
+            turn.warn(addressed, "a transaction fails", &reason);
+            LinkObstacle::Vote(LinkVote::Refused, TransactionReply::Failed(position, Cause::TooLarge.code()))
+        };
+        let is_only_link = self.chain.holders.is_empty() && self.chain.calls.is_empty();
+        if !is_only_link || !inclusion.calls.iter().all(|call| is_here(turn, call)) {
+            check_bytes(inclusion.size(), round_bytes)
+                .map_err(|it| too_large(turn, &self.claim.entities[0], it))?;
+            if !turn.shard().system.may_write_level_5() {
+                return Err(LinkObstacle::Vote(LinkVote::Refused, TransactionReply::Unavailable));
+            }
+            return Err(LinkObstacle::Vote(
+                LinkVote::Stopped,
+                TransactionReply::Included(encode_body(&inclusion)),
+            ));
+        }
+        let Self { chain: TransactionChain { included, .. }, calls, claim, .. } = self;
+        calls.retain(|call| !included.contains(call.position));
+        included.replace(calls.len(), inclusion);
+        check_limits(calls, included, round_bytes).map_err(|it| too_large(turn, &claim.entities[0], it))?;
+        calls.extend(included.calls().cloned());
+        let known = claim.entities.len();
+        for call in included.calls() {
+            // A chain that holds an entity of the usual rank must not wait behind this link at one of the last.
+            claim.rank = claim.rank.min(call.rank());
+            if !claim.entities.contains(&call.entity) {
+                claim.entities.push(call.entity.clone());
+            }
+        }
+        let is_ready = !turn.locks().blocks(claim) && turn.fetch(&claim.entities[known..], &[]);
+        if is_ready { Ok(()) } else { Err(LinkObstacle::Wait) }
+    }
+}
+
+/// `intents_bytes` is the size of the shard's intents.
+pub(super) fn has_room_for_intent(turn: &dyn ShardTurn, intents_bytes: usize) -> bool {
+    intents_bytes <= INTENTS_BYTES_MAX * limit_factor(turn.shard().shards)
+}
+
+fn is_here(turn: &dyn ShardTurn, call: &TransactionCall) -> bool {
+    let shard = turn.shard();
+    shard.kinds.find(kind_of(&call.entity)).is_some()
+        && shard_of(call.entity.as_bytes(), shard.shards) == shard.number
 }
 
 pub(super) fn now_ms(turn: &dyn ShardTurn) -> u64 {

@@ -5,8 +5,9 @@ use synod_protocols::shard::MessageId;
 use synod_protocols::shard::transaction::{LockClaim, LockTable};
 
 use crate::features::shard_turn::{CallOrigin, Changed, ShardTurn, SideMessage};
-use crate::messages::transactions::TransactionCall;
+use crate::model::transaction_call::{Inclusion, TransactionCall};
 use crate::model::turn_failure::Unhandled;
+use crate::model::unique_ids::TurnIds;
 use crate::persistence::call_result::CallResult;
 use crate::persistence::change::ShardChange;
 use crate::routing::packing::EntityCall;
@@ -37,8 +38,9 @@ pub(crate) trait LinkTurn: ShardTurn {
     fn run_call(
         &mut self,
         call: &TransactionCall,
+        ids: TurnIds,
         earlier: &mut Vec<TentativeTurn>,
-    ) -> Result<Bytes, Unhandled>;
+    ) -> Result<(Bytes, Inclusion), Unhandled>;
 
     /// Whether the shard of a call has been down for seconds. A transaction would lock its other entities until that returns.
     fn is_unreachable(&self, call: &TransactionCall) -> bool;

@@ -8,19 +8,21 @@ use synod_wire::{Rewriter, decode, encode_body};
 use crate::features::transactions::legacy::fingerprint_search::compare_fingerprint;
 use crate::features::transactions::retry_match::{RetryMatch, may_follow};
 use crate::messages::idempotency::KeptAnswer;
-use crate::messages::transactions::{KeptCall, TransactionCall, TransactionChain, TransactionReply};
+use crate::messages::transactions::{KeptCall, TransactionChain, TransactionReply};
 use crate::model::kinds::registry::Kinds;
 use crate::model::repetition::equivalence::{is_repetition, kept_request};
 use crate::model::repetition::fingerprint::fingerprint;
+use crate::model::transaction_call::TransactionCall;
 
 /// Maximum size of the bodies that one key keeps. They fit into a receipt beside the answers.
 const KEPT_BODIES_BYTES_MAX: usize = 1_536;
 
-/// The calls of all links, by position. Empty if the chain does not carry them.
+/// The caller's calls in all links, by position. Empty if the chain does not carry them.
 pub(super) fn all_calls(chain: &TransactionChain) -> Vec<&TransactionCall> {
     let Some(search) = &chain.search else { return Vec::new() };
     let at = |position| search.passed.iter().chain(&chain.calls).find(|call| call.position == position);
-    (0..=u8::MAX).filter_map(at).take(search.passed.len() + chain.calls.len()).collect()
+    let given = (0..=u8::MAX).take_while(|position| !chain.included.contains(*position));
+    given.filter_map(at).take(search.passed.len() + chain.calls.len()).collect()
 }
 
 /// What a key keeps of these calls.

@@ -3,7 +3,8 @@
 use synod_wire::address::stable_hash;
 use synod_wire::encode_body;
 
-use crate::messages::transactions::{KeptCall, TransactionCall};
+use crate::messages::transactions::KeptCall;
+use crate::model::transaction_call::TransactionCall;
 
 pub(super) enum RetryMatch {
     /// It has other entities or other methods.

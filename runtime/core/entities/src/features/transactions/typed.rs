@@ -17,10 +17,11 @@ use synod_wire::{
 };
 
 use crate::features::transactions::error::TransactionError;
-use crate::messages::transactions::{MESSAGES_MAX, REQUEST_BYTES_MAX, TransactionCall, TransactionRequest};
+use crate::messages::transactions::{MESSAGES_MAX, REQUEST_BYTES_MAX, TransactionRequest};
 use crate::model::refusal_conversion::RefusalConversion;
 use crate::model::settings::EntitySettings;
 use crate::model::stored_schema::declared::upgraded;
+use crate::model::transaction_call::TransactionCall;
 use crate::model::typed::EntityKind;
 use crate::model::workflow_steps::pending::TaskScope;
 use crate::naming::placement_key::shard_of;
@@ -95,10 +96,7 @@ impl TransactionCalls {
         key: Option<String>,
         limit_ms: u64,
     ) -> Result<(String, Bytes), TransactionError> {
-        // Shards are ranges of one hash, so the order is the same for any number of them.
-        chain_order(&mut self.calls, |call| {
-            (call.rank(), (pool_of(call), shard_of(call.entity.as_bytes(), u32::MAX), call.entity.clone()))
-        });
+        sort_into_chain(&mut self.calls, pool_of);
         let first = self.calls.first().map(|call| call.entity.clone()).unwrap_or_default();
         let body = encode_body(&TransactionRequest { calls: self.calls, key, limit_ms, share: self.share });
         if body.len() > REQUEST_BYTES_MAX { Err(TransactionError::TooLarge) } else { Ok((first, body)) }
@@ -132,6 +130,16 @@ impl TransactionCalls {
         self.calls.push(TransactionCall { position, entity, message, body, is_fallible, ranks_last });
         Ok(())
     }
+}
+
+/// Shards are ranges of one hash, so the order is the same for any number of them.
+pub(super) fn sort_into_chain(
+    calls: &mut [TransactionCall],
+    pool_of: &dyn Fn(&TransactionCall) -> Option<String>,
+) {
+    chain_order(calls, |call| {
+        (call.rank(), (pool_of(call), shard_of(call.entity.as_bytes(), u32::MAX), call.entity.clone()))
+    });
 }
 
 impl TransactionAnswers {

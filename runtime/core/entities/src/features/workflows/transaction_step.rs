@@ -9,8 +9,9 @@ use synod_protocols::Outcome;
 
 use crate::features::transactions::error::TransactionError;
 use crate::features::transactions::typed::{PriorWait, Transactable, TransactionAnswers, TransactionCalls};
-use crate::messages::transactions::{TRANSACT_STEP, TransactionCall, TransactionReply};
+use crate::messages::transactions::{TRANSACT_STEP, TransactionReply};
 use crate::model::entity::{Entity, millis};
+use crate::model::transaction_call::TransactionCall;
 use crate::model::workflow_steps::awaited::{AwaitedStep, pause};
 use crate::model::workflow_steps::context::Workflow;
 use crate::model::workflow_steps::error::StepError;

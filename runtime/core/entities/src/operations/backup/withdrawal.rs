@@ -7,7 +7,7 @@ use bytes::Bytes;
 use synod_actors::actor::number_of;
 use synod_wire::{WireId, decode, encode_body};
 
-use crate::features::transactions::erased_entities::{chain_without, request_without};
+use crate::features::transactions::erased_entities::{chain_without, decision_without, request_without};
 use crate::messages::transactions::{DECIDE, PREPARE, PREPARE_LAST, TRANSACT_STEP};
 use crate::messages::workflows::{StepAsk, WITHDRAWN, WorkflowOperation, WorkflowRequest};
 use crate::persistence::outbox::{Outbox, OutboxMessage};
@@ -41,6 +41,7 @@ fn body_without(posted: &OutboxMessage, is_erased: &dyn Fn(&str) -> bool) -> Opt
     let read_ask = || decode::<StepAsk>(&posted.body, usize::MAX).ok();
     match posted.message {
         PREPARE | PREPARE_LAST => chain_without(&posted.body, is_erased),
+        DECIDE => decision_without(&posted.body, is_erased),
         TRANSACT_STEP => {
             let ask = read_ask()?;
             let body = request_without(&ask.body, is_erased)?;

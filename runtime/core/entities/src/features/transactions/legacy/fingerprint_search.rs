@@ -6,8 +6,9 @@ use synod_wire::{Rewriter, decode};
 
 use crate::features::transactions::retry_match::{RetryMatch, hash_at, may_follow};
 use crate::messages::idempotency::KeptAnswer;
-use crate::messages::transactions::{TransactionCall, TransactionReply};
+use crate::messages::transactions::TransactionReply;
 use crate::model::repetition::equivalence::equal_fingerprints;
+use crate::model::transaction_call::TransactionCall;
 
 /// Maximum number of messages whose orders are searched for a fingerprint.
 const SEARCHED_MAX: usize = 8;
