@@ -21,9 +21,21 @@ pub async fn check_out(node: &Node, id: &str) -> HttpResult<Result<(), Refusal>>
     if Settings::of(node).provider.is_some() {
         return run_workflow(&order).await;
     }
+    if !node.fixes_awaiting_upgrade().is_empty() {
+        return check_out_as_seen(node, &order).await;
+    }
+    match node.transact(order.pay()).deadline(TIMEOUT).await {
+        Ok(Ok(true)) => Ok(Ok(())),
+        Ok(_) | Err(TransactionError::Unavailable) => run_workflow(&order).await,
+        Err(error) => error.refusal().map(Err).ok_or_else(|| error.into()),
+    }
+}
+
+/// Reads the order, and lists all messages of the transaction here. A host of release 0.4.0 lacks [`Order::pay`].
+async fn check_out_as_seen(node: &Node, order: &OrderRef) -> HttpResult<Result<(), Refusal>> {
     let seen = order.find().await??;
     if seen.phase != Phase::Open {
-        return run_workflow(&order).await;
+        return run_workflow(order).await;
     }
     let lines: Vec<_> = seen.items.iter().map(|(item, n)| Stock::at(item).subtract(*n)).collect();
     let messages = (order.close(seen.clone()), User::at(&seen.user).pay(seen.total_cost), lines);
@@ -34,7 +46,7 @@ pub async fn check_out(node: &Node, id: &str) -> HttpResult<Result<(), Refusal>>
             Ok(Err(refusal))
         }
         (Some(_), _) | (_, TransactionError::TooLarge | TransactionError::Unavailable) => {
-            run_workflow(&order).await
+            run_workflow(order).await
         }
         (None, error) => Err(error.into()),
     }

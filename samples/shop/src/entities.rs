@@ -5,6 +5,9 @@ use synod_app::prelude::*;
 use crate::payment::Payment;
 use crate::settings::Settings;
 
+/// A transaction has 64 messages, of which the order and the user take two.
+const TRANSACTION_LINES_MAX: usize = 62;
+
 /// Why a request was refused. It has changed nothing.
 #[derive(Clone, Debug, PartialEq, Wire, Serialize, Deserialize)]
 pub struct Refusal(pub String);
@@ -191,7 +194,18 @@ impl Order {
         self.user.clone()
     }
 
-    /// Part of the transaction that takes the credit and the stock for the order as the caller has `seen` it.
+    /// Takes the credit and the stock in one transaction. Gives whether the order is paid. If not, only the workflow can do that.
+    pub fn pay(order: &mut Live<Self>) -> Result<bool, Refusal> {
+        if order.phase != Phase::Open || order.items.len() > TRANSACTION_LINES_MAX {
+            return Ok(order.find()?.phase == Phase::Paid);
+        }
+        let lines: Vec<_> = order.items.iter().map(|(item, n)| Stock::at(item).subtract(*n)).collect();
+        order.include((User::at(&order.user).pay(order.total_cost), lines));
+        order.persist(OrderEvent::Entered(Phase::Paid));
+        Ok(true)
+    }
+
+    /// Until the upgrade from 0.4.0 is finished: part of a transaction that takes the credit and the stock for the order as it was `seen`.
     pub fn close(order: &mut Live<Self>, seen: Order) -> Result<(), Refusal> {
         require((order.phase == Phase::Open && **order == seen).then_some(()), "the order has changed")?;
         order.persist(OrderEvent::Entered(Phase::Paid));
