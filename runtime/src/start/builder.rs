@@ -344,7 +344,8 @@ impl NodeBuilder {
         store.snapshots().set_transfer_worker(worker("transfers")?);
         self.tell(&directory, &store, &report);
         let drivers = Drivers::new(OpenedDisk::new(store, disk, self.damaged, report), metrics, self.raft);
-        let usual = if self.links == LinkThread::WithProtocols { 1 } else { env.spawner.places() / 4 };
+        let usual =
+            if self.links == LinkThread::WithProtocols { 1 } else { (env.spawner.places() / 4).max(1) };
         Ok(Some(drivers.with_raft_drivers(self.raft_drivers.map_or(usual, NonZeroUsize::get))))
     }
 
