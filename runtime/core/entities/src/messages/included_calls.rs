@@ -75,6 +75,25 @@ impl IncludedCalls {
         }
     }
 
+    /// The copy for the links that have these calls. Of the inclusions of other handlers, they need only the positions.
+    pub(crate) fn for_links_of(&self, remaining: &[TransactionCall]) -> Self {
+        let position_of = |call: &TransactionCall| TransactionCall {
+            position: call.position,
+            ..TransactionCall::default()
+        };
+        let needed = |inclusion: &Inclusion| {
+            if remaining.iter().any(|call| call.position == inclusion.by) {
+                return inclusion.clone();
+            }
+            Inclusion {
+                by: inclusion.by,
+                calls: inclusion.calls.iter().map(position_of).collect(),
+                ids: Vec::new(),
+            }
+        };
+        Self(self.0.iter().map(needed).collect())
+    }
+
     fn by(&self, position: u8) -> Option<&Inclusion> {
         self.0.iter().find(|it| it.by == position)
     }
@@ -82,19 +101,10 @@ impl IncludedCalls {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-
     use super::*;
 
     fn inclusion(by: u8, entities: &str) -> Inclusion {
-        let call = |entity: char| TransactionCall {
-            position: 0,
-            entity: entity.into(),
-            message: 0,
-            body: Bytes::new(),
-            is_fallible: false,
-            ranks_last: false,
-        };
+        let call = |entity: char| TransactionCall { entity: entity.into(), ..TransactionCall::default() };
         Inclusion { by, calls: entities.chars().map(call).collect(), ids: Vec::new() }
     }
 

@@ -75,7 +75,7 @@ pub(crate) struct TransactionChain {
     /// Whether a handler has told or published something, which no abort undoes. It needs format level 5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_told: bool,
-    /// All calls that handlers are known to include, also those of earlier links. It needs format level 5.
+    /// All calls that handlers are known to include. Those of earlier handlers have only their positions. It needs format level 5.
     #[serde(default, skip_serializing_if = "IncludedCalls::is_empty")]
     pub(crate) included: IncludedCalls,
     /// The refusal of an included call. It counts only once all earlier handlers have included the same calls as before.

@@ -54,21 +54,13 @@ pub(super) fn check_known(turn: &dyn LinkTurn, entity: &str) -> Result<(), Unhan
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
     use synod_wire::encode_body;
 
     use super::*;
 
     #[test]
     fn a_request_cannot_choose_its_positions() {
-        let call = |position: &u8| TransactionCall {
-            position: *position,
-            entity: "order/1".to_owned(),
-            message: 0,
-            body: Bytes::new(),
-            is_fallible: false,
-            ranks_last: false,
-        };
+        let call = |position: &u8| TransactionCall { position: *position, ..TransactionCall::default() };
         for (positions, is_read) in
             [(&[2, 0, 1][..], true), (&[1], false), (&[0, 200], false), (&[0, 0], false)]
         {

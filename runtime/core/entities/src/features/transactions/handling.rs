@@ -310,6 +310,8 @@ impl Transactions {
         );
         let (id, entity) = ((chain.id, chain.holders.len() as u8), claim.entities[0].clone());
         chain.holders.push((entity.clone(), request.is_some() || key.is_some()));
+        let passed_on = chain.included.for_links_of(&chain.calls);
+        let included = std::mem::replace(&mut chain.included, passed_on);
         let (next, later) = chain.calls.split_first().expect("the last link decides");
         let stored = Intent {
             turns: Intent::pack_turns(&claim.entities, &turns),
@@ -327,10 +329,10 @@ impl Transactions {
         let states = turns.iter().flat_map(|it| &it.changed.state);
         let mut bytes = INTENT_BYTES + changes.iter().chain(states).map(ShardChange::size).sum::<usize>();
         let request = request.map(|mut request| {
-            bytes += request.encoded.len() + chain.included.size();
+            bytes += request.encoded.len() + included.size();
             // The request must not keep its whole bundle in memory.
             request.encoded = Bytes::copy_from_slice(&request.encoded);
-            request.included = chain.included;
+            request.included = included;
             Box::new(request)
         });
         changes.extend(TraceContext::current().and_then(|parent| trace_of_sends(1, parent)));
