@@ -26,16 +26,18 @@ impl RegionHandler<TakeCutStep> for Region {
             (CutStep::Prepare, Some(tenure)) => return self.prepare(tenure),
             (CutStep::Hold { lease_ms }, Some(_)) => {
                 self.release_after(id, lease_ms);
-                self.outbox.holds.insert(id)
+                self.tenure.outbox.holds.insert(id)
             }
             (CutStep::Pause { lease_ms }, Some(_)) => {
                 // Earlier changes go on, so overlapping pauses do not add up for a writer.
-                self.backlog.open_from = self.owner.begin_round();
-                self.backlog.pauses.push((id, self.backlog.open_from));
+                self.tenure.backlog.open_from = self.owner.begin_round();
+                self.tenure.backlog.pauses.push((id, self.tenure.backlog.open_from));
                 self.release_after(id, lease_ms);
                 true
             }
-            (CutStep::Freeze { slot }, Some(tenure)) if self.backlog.pauses.iter().any(|it| it.0 == id) => {
+            (CutStep::Freeze { slot }, Some(tenure))
+                if self.tenure.backlog.pauses.iter().any(|it| it.0 == id) =>
+            {
                 let is_frozen = self.freeze(id, slot);
                 self.release(id);
                 if is_frozen {
@@ -43,8 +45,10 @@ impl RegionHandler<TakeCutStep> for Region {
                 }
                 false
             }
-            (CutStep::Freeze { slot }, Some(_)) => self.outbox.holds.contains(&id) && self.freeze(id, slot),
-            (CutStep::Release, tenure) => match tenure.filter(|_| self.outbox.holds.contains(&id)) {
+            (CutStep::Freeze { slot }, Some(_)) => {
+                self.tenure.outbox.holds.contains(&id) && self.freeze(id, slot)
+            }
+            (CutStep::Release, tenure) => match tenure.filter(|_| self.tenure.outbox.holds.contains(&id)) {
                 Some(tenure) => {
                     self.release(id);
                     return self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Round));
@@ -74,9 +78,9 @@ impl RegionHandler<MarkCut> for Region {
         let Some(tenure) = self.owner.tenure() else { return Box::pin(ready(None)) };
         let applied = self.journal.replica().shared.state().application.applied.0;
         match id {
-            Some(id) if self.backlog.pauses.iter().any(|it| it.0 == id) => self.release(id),
+            Some(id) if self.tenure.backlog.pauses.iter().any(|it| it.0 == id) => self.release(id),
             // After a hold, the release is the proof.
-            Some(id) => return Box::pin(ready(self.outbox.holds.contains(&id).then_some(applied))),
+            Some(id) => return Box::pin(ready(self.tenure.outbox.holds.contains(&id).then_some(applied))),
             None => {}
         }
         let has_lasted = self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Round));
@@ -88,15 +92,20 @@ impl Region {
     /// Whether the cluster is closed for writes. If so, [`Region::resume_if_opened`] goes on later.
     pub(super) fn waits_for_opening(&mut self) -> bool {
         let is_closed = self.host.system.is_closed_for_writes();
-        self.backlog.awaits_opening |= is_closed;
+        self.tenure.backlog.awaits_opening |= is_closed;
         is_closed
     }
 
     pub(super) fn resume_if_opened(&mut self) {
-        if self.host.system.is_closed_for_writes() || !std::mem::take(&mut self.backlog.awaits_opening) {
+        if self.host.system.is_closed_for_writes() || !std::mem::take(&mut self.tenure.backlog.awaits_opening)
+        {
             return;
         }
-        if std::mem::take(&mut self.backlog.has_deferred) { self.ended(Ended::Write) } else { self.observe() }
+        if std::mem::take(&mut self.tenure.backlog.has_deferred) {
+            self.ended(Ended::Write)
+        } else {
+            self.observe()
+        }
     }
 
     /// Reminders are due by the log's time, which the journal learns from entries. A round of no tenure has no other effect.
@@ -133,12 +142,12 @@ impl Region {
     }
 
     fn release(&mut self, id: u64) {
-        self.backlog.pauses.retain(|(cut, _)| *cut != id);
-        if std::mem::take(&mut self.backlog.has_deferred) {
+        self.tenure.backlog.pauses.retain(|(cut, _)| *cut != id);
+        if std::mem::take(&mut self.tenure.backlog.has_deferred) {
             // The owner asks for the round again.
             self.ended(Ended::Write);
         }
-        if self.outbox.holds.remove(&id) {
+        if self.tenure.outbox.holds.remove(&id) {
             self.go_on(Vec::new());
         }
     }

@@ -127,10 +127,10 @@ impl Region {
     fn read_and_handle(&mut self, bundle: ArrivedBundle, later: Vec<ArrivedBundle>, reads: u8) {
         let sender = bundle.sender;
         if reads > 0
-            && (self.rows.needs_read() || self.journal.inspect(|journal| journal.table().has_unread()))
+            && (self.tenure.rows.needs_read() || self.journal.inspect(|journal| journal.table().has_unread()))
         {
             let unread = self.unread_for(bundle.calls().chain(later.iter().flat_map(ArrivedBundle::calls)));
-            if self.rows.needs_read() || self.needs_read(&unread) {
+            if self.tenure.rows.needs_read() || self.needs_read(&unread) {
                 self.progress.behind_read.entry(sender, Vec::new);
                 return self
                     .read_then_in_turn(unread, move |it| it.read_and_handle(bundle, later, reads - 1));
@@ -151,7 +151,7 @@ impl Region {
                 && (!call.flags.is_foreign || self.host.kinds.is_open(kind_of(name)))
             {
                 names.extend(Self::side_records_of(name, &call));
-                names.extend((!self.residents.contains(name)).then(|| name.to_owned()));
+                names.extend((!self.tenure.residents.contains(name)).then(|| name.to_owned()));
             }
         }
         self.unread(names.iter())
@@ -159,20 +159,21 @@ impl Region {
 
     fn handle_all(&mut self, bundle: &ArrivedBundle) {
         let ArrivedBundle { sender, first, predecessor, .. } = *bundle;
-        let accepted = predecessor.map_or(Some(0), |it| self.replies.streams.accept(sender, it, first));
+        let accepted =
+            predecessor.map_or(Some(0), |it| self.tenure.replies.streams.accept(sender, it, first));
         let Some(mut bytes) = accepted else {
             return bundle.calls().for_each(|_| bundle.batch.ticket().answer(CallResult::Elsewhere));
         };
         let (mut highest, handled) = (0, self.journal.inspect(|journal| journal.receipts().last(sender)));
         if !is_keeping(sender) {
-            self.replies.unrecorded.confirm(sender, first);
+            self.tenure.replies.unrecorded.confirm(sender, first);
         }
         if predecessor.is_none_or(|it| it == NO_PREDECESSOR) {
-            self.rows.answered.remove(&sender);
+            self.tenure.rows.answered.remove(&sender);
         }
-        let (gathered, was_urgent) = (self.backlog.bytes, self.backlog.is_urgent);
+        let (gathered, was_urgent) = (self.tenure.backlog.bytes, self.tenure.backlog.is_urgent);
         // A decision frees its locks and answers its caller before it is written.
-        let mut may_wait = predecessor.is_some() && !self.locks.table.has_waiting();
+        let mut may_wait = predecessor.is_some() && !self.tenure.locks.table.has_waiting();
         let mut slice = TimeSlice::for_bundle(&*self.host.system.env().clock, sender);
         let mut has_cut = false;
         for (place, mut call) in bundle.calls().enumerate() {
@@ -180,7 +181,7 @@ impl Region {
             let ticket = bundle.batch.ticket();
             highest = call.number.max(highest);
             if self.owner.tenure().is_none() || bytes > HELD_BYTES_MAX || self.is_full() {
-                self.replies.streams.note_answer(sender, &CallResult::Elsewhere);
+                self.tenure.replies.streams.note_answer(sender, &CallResult::Elsewhere);
                 ticket.answer(CallResult::Elsewhere);
             } else if shard_of(&call.entity, self.host.placements.shards()) != self.settings.shard {
                 // Its sender counts another number of shards, or knows no placement keys. The entity must not exist here too.
@@ -204,24 +205,26 @@ impl Region {
         }
         slice.end_bundle(has_cut.then_some(sender));
         if predecessor.is_some() {
-            self.replies.streams.advance(sender, highest, bytes);
+            self.tenure.replies.streams.advance(sender, highest, bytes);
         }
-        if self.locks.has_changed {
+        if self.tenure.locks.has_changed {
             self.resume_waiting()
         } else {
             self.watch_waiting()
         }
         self.bundle.sent_back.clear();
         self.advance_workflows();
-        let awake_bytes = self.residents.bytes();
-        if self.residents.len() > self.host.awake_share() || awake_bytes > self.awake.report(awake_bytes) {
+        let awake_bytes = self.tenure.residents.bytes();
+        if self.tenure.residents.len() > self.host.awake_share()
+            || awake_bytes > self.awake.report(awake_bytes)
+        {
             self.evict_idle();
         }
-        let has_sends = is_keeping(sender) || self.outbox.sender.last() > 0;
-        if !has_sends || self.backlog.bytes <= gathered {
+        let has_sends = is_keeping(sender) || self.tenure.outbox.sender.last() > 0;
+        if !has_sends || self.tenure.backlog.bytes <= gathered {
             self.work();
         } else if may_wait {
-            self.backlog.is_urgent = was_urgent;
+            self.tenure.backlog.is_urgent = was_urgent;
             self.work_later();
         } else {
             self.work_soon();

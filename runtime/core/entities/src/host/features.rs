@@ -5,12 +5,12 @@ use std::future::ready;
 use actix::ResponseFuture;
 use synod_actors::entity_name::kind_of;
 
-use crate::features::feeds::owned_feeds::{OwnedFeed, OwnedFeeds};
+use crate::features::feeds::owned_feeds::OwnedFeed;
 use crate::features::idempotency::handling::IdempotencyKeys;
 use crate::features::shard_turn::ShardTurn;
+use crate::features::transactions::handling::Transactions;
 use crate::features::workflows::executions::Executions;
 use crate::host::region::{Region, RegionHandler};
-use crate::host::reminder_scan::ReminderUpkeep;
 use crate::limits::time_slice::has_time_for_workflows;
 use crate::messages::erasure::{AskErasures, Erasure};
 use crate::messages::feeds::{AskFeed, FeedReply};
@@ -41,31 +41,29 @@ impl Region {
         &mut self,
         work: impl FnOnce(&mut IdempotencyKeys, &mut dyn ShardTurn) -> T,
     ) -> T {
-        let mut keys = std::mem::take(&mut self.keys);
+        let mut keys = std::mem::take(&mut self.tenure.keys);
         let result = work(&mut keys, self);
-        self.keys = keys;
+        self.tenure.keys = keys;
         result
     }
 
     /// A tenure has begun or ended. Call it before the tenure's first change: a round without the heads of the feeds interrupts them.
     pub(super) fn renew_features(&mut self) {
-        let (tenure, host) = (self.tenure, self.host.clone());
-        self.feeds = OwnedFeeds::default();
-        self.reminders = ReminderUpkeep::default();
+        let (tenure, host) = (self.tenure.epoch, self.host.clone());
         if let Some(tenure) = tenure {
             for (kind, options) in host.kinds.feeds() {
                 let feed = OwnedFeed::open(self, tenure, kind, options);
-                self.feeds.insert(feed);
+                self.tenure.feeds.insert(feed);
             }
             if !host.kinds.settings.is_trial_copy() {
-                self.feeds.start(&host.system);
+                self.tenure.feeds.start(&host.system);
             }
         }
         self.watches.fire_all();
-        self.indexes = None;
         self.open_indexes();
-        self.keys = IdempotencyKeys::default();
-        self.renew_transactions();
+        if tenure.is_some() {
+            self.tenure.transactions = Transactions::open(self);
+        }
         self.with_workflows(|workflows, turn| workflows.renew(turn, tenure));
     }
 
@@ -94,16 +92,16 @@ impl Region {
     /// The journal has the entity's records until this round is settled, so its messages wait for that.
     #[cold]
     pub(super) fn note_erasure(&mut self, entity: &str, round: u64) {
-        self.residents.remove(entity);
+        self.tenure.residents.remove(entity);
         self.park_until(entity, round);
-        self.replies.unrecorded.erase(entity.as_bytes());
+        self.tenure.replies.unrecorded.erase(entity.as_bytes());
         self.unread_errors.remove(entity);
         self.erased.push((entity.into(), round));
         self.host.metrics.erasures.inc();
     }
 
     pub(super) fn tick_feeds(&mut self) {
-        let offsets = self.feeds.tick();
+        let offsets = self.tenure.feeds.tick();
         if !offsets.is_empty() {
             for offset in offsets {
                 self.gather([offset]);
@@ -163,7 +161,7 @@ impl RegionHandler<AskFeed> for Region {
     type Result = ResponseFuture<Option<FeedReply>>;
 
     fn handle(&mut self, ask: AskFeed) -> Self::Result {
-        self.feeds.read(self, ask)
+        self.tenure.feeds.read(self, ask)
     }
 }
 

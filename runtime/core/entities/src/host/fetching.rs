@@ -58,7 +58,7 @@ impl Region {
             }
             record
         };
-        for name in names.filter(|name| !self.residents.contains(name.as_ref())) {
+        for name in names.filter(|name| !self.tenure.residents.contains(name.as_ref())) {
             let name = name.as_ref();
             let record = look_up(name);
             let may_have_count = record.is_none_or(|known| known.is_some_and(|it| it.read().0.is_some()));
@@ -87,13 +87,16 @@ impl Region {
 
     /// A message needs the disk. If that is for rows, it waits here, and later ones to its entity wait behind it.
     pub(crate) fn defer(&mut self, letter: CallOrigin, entity: &str, call: &EntityCall) -> CallOutcome {
-        if self.bundle.awaits_merge {
+        if self.pacing.awaits_merge {
             return self.delay_write(letter.id, entity, call);
         }
-        if self.rows.converting.contains(entity) {
+        if self.tenure.rows.converting.contains(entity) {
             return self.return_as_locked(letter.id, entity, call);
         }
-        if !self.rows.needs_read() || self.rows.has_failed_read() || self.rows.reading.len() >= WAITING_MAX {
+        if !self.tenure.rows.needs_read()
+            || self.tenure.rows.has_failed_read()
+            || self.tenure.rows.reading.len() >= WAITING_MAX
+        {
             return self.send_back(letter.id, entity);
         }
         self.park_for_read(letter, entity, call)
@@ -106,12 +109,12 @@ impl Region {
         entity: &str,
         call: &EntityCall,
     ) -> CallOutcome {
-        let (entity, tenure) = (EntityName::from(entity), self.tenure);
-        self.parked.entry(entity.clone()).or_default().calls.push((letter, call.clone()));
-        self.rows.reading.insert(entity.clone());
+        let (entity, tenure) = (EntityName::from(entity), self.tenure.epoch);
+        self.tenure.parked.entry(entity.clone()).or_default().calls.push((letter, call.clone()));
+        self.tenure.rows.reading.insert(entity.clone());
         self.read_then(self.unread_for(std::iter::once(call.clone())), move |region| {
-            if region.tenure == tenure {
-                region.rows.reading.remove(&entity);
+            if region.tenure.epoch == tenure {
+                region.tenure.rows.reading.remove(&entity);
                 region.go_on(Vec::new());
             }
         });
@@ -141,7 +144,7 @@ impl Region {
         then: Box<dyn FnOnce(&mut Self)>,
     ) {
         self.host.metrics.disk_waits.inc();
-        let (pages, rows) = (self.host.pages.clone(), self.rows.begin_reads());
+        let (pages, rows) = (self.host.pages.clone(), self.tenure.rows.begin_reads());
         let reading = async move {
             let read = pages.on_reader(move || (read_all(unread), read_blocks(rows))).await;
             let ((read, has_failed), blocks) = read.unwrap_or(((Vec::new(), true), Vec::new()));
@@ -154,7 +157,7 @@ impl Region {
             (read, blocks)
         };
         self.spawn(reading, |region, (read, blocks)| {
-            region.rows.end_reads(&region.journal, blocks);
+            region.tenure.rows.end_reads(&region.journal, blocks);
             region
                 .journal
                 .inspect(|it| read.iter().for_each(|(name, read)| it.table().note_read(name, read)));

@@ -15,11 +15,11 @@ use synod_wire::json::untyped::json_of;
 use crate::features::shard_turn::{CallOrigin, CallOutcome, Changed, SideMessage, UndoneTurn, check_size};
 use crate::host::receipts::{is_keeping, refused};
 use crate::host::region::{HeldReply, HostContext, Region};
-use crate::host::region_parts::WriteShape;
 use crate::host::reminder_delivery::Validity;
 use crate::host::reply_batch::Ticket;
 use crate::host::side_messages::SideHandler;
 use crate::host::turn::run_turn;
+use crate::host::write_pacing::WriteShape;
 use crate::limits::quarantine::work::{UserWork, WorkSort};
 use crate::messages::idempotency::VISIT;
 use crate::messages::transactions::{DECIDE, PREPARE, PREPARE_LAST, TRANSACT, TRANSACT_STEP};
@@ -54,7 +54,7 @@ enum CallDispatch {
 impl Region {
     /// Handles a message, unless that has happened before.
     pub(crate) fn receive(&mut self, letter: CallOrigin, ticket: Ticket, call: EntityCall) -> CallOutcome {
-        let Self { replies, journal, .. } = self;
+        let (replies, journal) = (&mut self.tenure.replies, &self.journal);
         let arrival = if call.flags.is_again {
             journal.inspect(|journal| replies.in_flight.arrive(letter.id, true, ticket, journal.receipts()))
         } else {
@@ -62,9 +62,9 @@ impl Region {
         };
         let (ticket, answered) = match arrival {
             Arrival::Waits => return CallOutcome::Duplicate,
-            Arrival::Handle(ticket) => match self.replies.unrecorded.find(letter.id) {
+            Arrival::Handle(ticket) => match self.tenure.replies.unrecorded.find(letter.id) {
                 Some(answered) => (ticket, answered.clone()),
-                None if self.replies.unrecorded.is_past(letter.id) => (ticket, CallResult::Unknown),
+                None if self.tenure.replies.unrecorded.is_past(letter.id) => (ticket, CallResult::Unknown),
                 None => return self.handle_call(letter, Some(ticket), call),
             },
             Arrival::Answered(ticket, mut answer) => match take_answer(&mut answer) {
@@ -81,7 +81,7 @@ impl Region {
             Arrival::Late(ticket) if call.flags.is_again => (ticket, CallResult::Success(Bytes::new())),
             Arrival::Late(ticket) => (ticket, CallResult::Unknown),
         };
-        self.replies.streams.note_answer(letter.id.sender, &answered);
+        self.tenure.replies.streams.note_answer(letter.id.sender, &answered);
         ticket.answer(answered);
         CallOutcome::Answered
     }
@@ -101,7 +101,7 @@ impl Region {
             self.answer(letter.id, ticket, &refused(Cause::Denied));
             return CallOutcome::Answered;
         }
-        ticket.into_iter().for_each(|ticket| self.replies.in_flight.hold(letter.id, ticket));
+        ticket.into_iter().for_each(|ticket| self.tenure.replies.in_flight.hold(letter.id, ticket));
         let sender = call.trace.map(TraceSpan::passing);
         let _entered = sender.as_ref().map(TraceSpan::enter);
         self.bundle.writes_before = call.flags.asks_for_effect.then(PossibleEffect::begun_on_thread);
@@ -126,22 +126,22 @@ impl Region {
             _ if self.bundle.sent_back.contains(entity) => CallDispatch::BehindSentBack,
             number if self.is_behind_inherited(origin.id.sender, entity, number) => CallDispatch::Locked,
             TRANSACT | TRANSACT_STEP | PREPARE | PREPARE_LAST | DECIDE => CallDispatch::Transaction,
-            _ if self.locks.table.blocks_message(origin.id, entity) => CallDispatch::Locked,
-            _ if self.parked.contains_key(entity) => CallDispatch::BehindParked,
+            _ if self.tenure.locks.table.blocks_message(origin.id, entity) => CallDispatch::Locked,
+            _ if self.tenure.parked.contains_key(entity) => CallDispatch::BehindParked,
             number => Self::side_handler(number).map_or(CallDispatch::Entity, CallDispatch::Feature),
         }
     }
 
     /// Puts a message behind those of a parked entity.
     fn park(&mut self, SideMessage { origin, entity, call }: SideMessage<'_>) -> CallOutcome {
-        self.parked.get_mut(entity).expect("the entity is parked").calls.push((origin, call.clone()));
+        self.tenure.parked.get_mut(entity).expect("the entity is parked").calls.push((origin, call.clone()));
         CallOutcome::Waiting
     }
 
     fn handle_in_entity(&mut self, message: SideMessage<'_>) -> CallOutcome {
         let SideMessage { origin: letter, entity: name, call } = message;
         let began = self.work_time();
-        let changed = self.residents.find(name, began).map(|it| it.changed);
+        let changed = self.tenure.residents.find(name, began).map(|it| it.changed);
         let after = changed.unwrap_or_default();
         let handled = match self.validity(letter.id, after) {
             Validity::After(round) => {
@@ -192,7 +192,7 @@ impl Region {
         call: &EntityCall,
     ) -> Result<(CallResult, Changed), Unhandled> {
         let shape = WriteShape { types: (call.message, call.message), bytes: call.body.len() };
-        self.admit_turn(letter.id.sender, shape)?;
+        self.admission().admit_turn(letter.id.sender, shape)?;
         let ran = self.run_entity(
             name,
             EntityWork::Message(call.message, &call.body),
@@ -218,7 +218,7 @@ impl Region {
             }
             changed.actions.push(self.receipt(letter, &call.entity, &answer));
             self.admit(letter.id.sender, &changed.actions)?;
-            self.admit_write(letter.id.sender, shape, &changed.actions)?;
+            self.admission().admit_write(letter.id.sender, shape, &changed.actions)?;
             Ok((answer, changed))
         });
         ran.map_err(|failed| self.undo(name, failed))
@@ -252,7 +252,7 @@ impl Region {
         source: MessageSource,
         ids: TurnIds,
     ) -> Result<(Bytes, Changed), Failed> {
-        let rows = self.rows.begin_turn();
+        let rows = self.tenure.rows.begin_turn();
         let (sort, admitted) = match work {
             EntityWork::Message(number, body) => {
                 let work = UserWork::message(number, body);
@@ -266,10 +266,11 @@ impl Region {
         let span = TraceContext::current().and_then(|parent| self.span_of(parent, name, &work));
         let _entered = span.as_ref().map(TraceSpan::enter);
         let HostContext { system, kinds, .. } = &*self.host;
-        let resident = self.residents.find(name, system.env().clock.lately()).expect("it is awake");
+        let token = self.tenure.token();
+        let resident = self.tenure.residents.find(name, system.env().clock.lately()).expect("it is awake");
         let now = UNIX_EPOCH + system.env().clock.wall();
         let turn = EntityTurn {
-            token: self.tenure.map_or(0, |tenure| tenure.0),
+            token,
             node: Some(system.core.clone()),
             start: StartingState::Unneeded,
             rows,
@@ -280,7 +281,7 @@ impl Region {
         };
         let limit = system.core.settings.limits.message_bytes_max;
         let received = IncomingMessage { work, decoder: &mut self.decoder, limit };
-        let indexes = if self.indexes.is_some() { kinds.indexes(kind_of(name)) } else { &[] };
+        let indexes = if self.tenure.indexes.is_some() { kinds.indexes(kind_of(name)) } else { &[] };
         // A publication or a tell cannot be undone with the turn.
         let restricted = self.ruled.rules.restriction().map(CallEffect::enter);
         let caller = self.ruled.rules.caller.take();
@@ -289,7 +290,7 @@ impl Region {
         if let Some(warning) = resident.saving.warning() {
             self.host.refusals.note_unsaved(kind_of(name), &warning);
         }
-        self.rows.end_turn(name, sort, ran.as_mut().err());
+        self.tenure.rows.end_turn(name, sort, ran.as_mut().err());
         if matches!(ran, Err(Failed { why: Unhandled::Paged, .. })) {
             self.host.metrics.reruns.inc();
             return ran;
@@ -380,7 +381,7 @@ impl Region {
         changed: Changed,
         mut after: u64,
     ) -> CallOutcome {
-        self.rows.release(entity);
+        self.tenure.rows.release(entity);
         let Changed { actions, state, .. } = changed;
         let stored = answer.stored();
         let answer_bytes = if let CallResult::Success(answer) = &*stored { answer.len() } else { 0 };
@@ -389,12 +390,12 @@ impl Region {
             after =
                 self.gather_turn(std::str::from_utf8(entity).expect("it names an entity"), actions, state);
         } else if !is_keeping(letter.id.sender) {
-            self.replies.unrecorded.add(letter.id, entity, &stored);
+            self.tenure.replies.unrecorded.add(letter.id, entity, &stored);
         } else if matches!(*stored, CallResult::Success(_)) {
             // The next owner of the sender's shard may send it again long after it was answered.
             after = self.gather([self.receipt(letter, entity, &stored)]);
         }
-        self.backlog.is_urgent = true;
+        self.tenure.backlog.is_urgent = true;
         self.owner.handled(HeldReply { letter: letter.id, answer }, None, after);
         CallOutcome::Held { answer_bytes }
     }
@@ -406,13 +407,13 @@ impl Region {
         actions: Vec<ShardChange>,
         state: Vec<ShardChange>,
     ) -> u64 {
-        self.rows.release(name.as_bytes());
+        self.tenure.rows.release(name.as_bytes());
         let is_erasure = erases(&actions);
         let mut round = self.gather(actions);
         if !state.is_empty() {
             round = self.gather(state);
         }
-        self.residents.note_change(name, round, self.host.system.env().clock.lately());
+        self.tenure.residents.note_change(name, round, self.host.system.env().clock.lately());
         self.watches.mark(name, round);
         if is_erasure {
             self.note_erasure(name, round);
@@ -432,8 +433,8 @@ impl Region {
 
     /// Answers everyone that waits for the answer to a message.
     pub(crate) fn answer(&mut self, letter: MessageId, ticket: Option<Ticket>, answered: &CallResult) {
-        self.replies.streams.note_answer(letter.sender, answered);
-        for ticket in ticket.into_iter().chain(self.replies.in_flight.leave_each(letter)) {
+        self.tenure.replies.streams.note_answer(letter.sender, answered);
+        for ticket in ticket.into_iter().chain(self.tenure.replies.in_flight.leave_each(letter)) {
             ticket.answer(answered.clone());
         }
     }

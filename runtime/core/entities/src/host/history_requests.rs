@@ -9,7 +9,7 @@ use crate::features::history::layout::HistoryRows;
 use crate::features::history::requests::HistoryTurn;
 use crate::features::shard_turn::{CallOutcome, Changed, SideMessage, side_body};
 use crate::host::region::Region;
-use crate::host::region_parts::WriteShape;
+use crate::host::write_pacing::WriteShape;
 use crate::limits::quarantine::work::UserWork;
 use crate::messages::history::{HISTORY_EXPIRY, HistoryRequest};
 use crate::model::turn_failure::{Failed, Unhandled};
@@ -26,20 +26,20 @@ impl Region {
         let is_expiry = call.message == HISTORY_EXPIRY;
         let request = if is_expiry { None } else { Some(side_body::<HistoryRequest>(call)?) };
         let shape = WriteShape { types: (call.message, call.message), bytes: call.body.len() };
-        self.admit_turn(origin.id.sender, shape)?;
+        self.admission().admit_turn(origin.id.sender, shape)?;
         let Some((record, number)) = self.numbered_record(entity) else {
             // The record of an entity that is awake is never read.
             self.renew(entity);
             return Ok(self.park_for_read(origin, entity, call));
         };
         let work = UserWork::message(call.message, &call.body);
-        let (sort, source) = (work.sort, self.rows.begin_turn());
+        let (sort, source) = (work.sort, self.tenure.rows.begin_turn());
         let _running = host.quarantine.admit(entity, work)?;
         let mut turn = HistoryTurn {
             kinds: &host.kinds,
-            indexes: if self.indexes.is_some() { host.kinds.indexes(kind_of(entity)) } else { &[] },
+            indexes: if self.tenure.indexes.is_some() { host.kinds.indexes(kind_of(entity)) } else { &[] },
             rows: HistoryRows { entity, source: &source, round_bytes_max: self.settings.round_bytes_max },
-            tenure: self.tenure.map_or(0, |tenure| tenure.0),
+            tenure: self.tenure.token(),
             now_ms: host.system.env().clock.wall().as_millis() as u64,
             record,
             number,
@@ -49,7 +49,7 @@ impl Region {
             Some(request) => turn.answer(request).map(|reply| encode_body(&reply)),
             None => turn.expire().map(|()| Bytes::new()),
         };
-        self.rows.end_turn(entity, sort, ran.as_mut().err());
+        self.tenure.rows.end_turn(entity, sort, ran.as_mut().err());
         let mut actions = turn.changes;
         let admitted = ran.map(CallResult::Success).and_then(|answer| {
             if actions.is_empty() {
@@ -57,18 +57,18 @@ impl Region {
             }
             actions.push(self.receipt(origin, &call.entity, &answer));
             self.admit(origin.id.sender, &actions)?;
-            self.admit_write(origin.id.sender, shape, &actions)?;
+            self.admission().admit_write(origin.id.sender, shape, &actions)?;
             Ok(answer)
         });
         let answer = admitted.map_err(|failed| self.undo(entity, Failed { is_torn: false, ..failed }))?;
-        let (is_rebuilt, after) = (!is_expiry && !actions.is_empty(), self.backlog.last);
+        let (is_rebuilt, after) = (!is_expiry && !actions.is_empty(), self.tenure.backlog.last);
         let outcome =
             self.hold(origin, &call.entity, answer, Changed { actions, ..Changed::default() }, after);
         if is_rebuilt {
             tracing::info!(node = %host.system.name(), entity, number, "a state is rebuilt from its history");
             host.metrics.rebuilds.inc();
-            self.residents.remove(entity);
-            self.park_until(entity, self.backlog.last);
+            self.tenure.residents.remove(entity);
+            self.park_until(entity, self.tenure.backlog.last);
         }
         Ok(outcome)
     }

@@ -19,12 +19,12 @@ use crate::messages::unique_values::AskClaimed;
 impl Region {
     /// Opens the indexes for this tenure. Their tasks send what this stages to the log.
     pub(super) fn open_indexes(&mut self) {
-        let Some(tenure) = self.tenure else { return };
+        let Some(tenure) = self.tenure.epoch else { return };
         let (cell, host) = (self.cell.clone(), self.host.indexes.clone());
         let access: TurnAccess = Rc::new(move |work| {
             let Some(cell) = cell.upgrade() else { return };
             cell.with(|region| {
-                if region.tenure == Some(tenure) {
+                if region.tenure.epoch == Some(tenure) {
                     work(region);
                     region.work();
                 }
@@ -34,7 +34,7 @@ impl Region {
             IndexedShard { number: self.settings.shard, tenure, journal: self.journal.clone(), access };
         let mut owned = OwnedIndexes::open(self, &shard, &host);
         ClaimBackfills::open(self, &shard, &mut owned);
-        self.indexes = Some(owned);
+        self.tenure.indexes = Some(owned);
     }
 
     /// Begins the proof of tenure. `None` unless this node owns the shard.

@@ -100,7 +100,7 @@ impl RegionHandler<AskEntity> for Region {
     type Result = ResponseFuture<Option<StoredEntity>>;
 
     fn handle(&mut self, AskEntity(name): AskEntity) -> Self::Result {
-        let (is_current, is_awake) = (self.is_current(), self.residents.contains(&name));
+        let (is_current, is_awake) = (self.is_current(), self.tenure.residents.contains(&name));
         let (host, journal) = (self.host.clone(), self.journal.clone());
         Box::pin(async move {
             is_current.await.then_some(())?;
@@ -164,7 +164,7 @@ impl RegionHandler<AskPending> for Region {
         if self.owner.tenure().is_none() {
             return MessageResult(None);
         }
-        let arrived: BTreeSet<u64> = self.outbox.arrived.numbers().iter().copied().collect();
+        let arrived: BTreeSet<u64> = self.tenure.outbox.arrived.numbers().iter().copied().collect();
         let mut found = self.journal.inspect(|journal| {
             let outbox = journal.outbox();
             let mut to_it = outbox.after(0).take(SEARCHED_MAX).filter(|(number, posted)| {
@@ -193,7 +193,7 @@ impl RegionHandler<RetrySend> for Region {
         if self.owner.tenure().is_none() {
             return MessageResult(None);
         }
-        if self.outbox.arrived.numbers().contains(&number)
+        if self.tenure.outbox.arrived.numbers().contains(&number)
             || !self.journal.inspect(|it| it.outbox().contains(number))
         {
             return MessageResult(Some(SendProgress::Absent));
@@ -202,7 +202,7 @@ impl RegionHandler<RetrySend> for Region {
             return MessageResult(Some(SendProgress::OnItsWay));
         };
         if !is_poll {
-            self.outbox.sender.queues().for_each(|queue| queue.retry_now(number));
+            self.tenure.outbox.sender.queues().for_each(|queue| queue.retry_now(number));
         }
         MessageResult(Some(SendProgress::Failed { cause, attempts }))
     }
@@ -213,6 +213,7 @@ impl RegionHandler<AskFailedSends> for Region {
 
     fn handle(&mut self, _: AskFailedSends) -> Self::Result {
         let failed = self
+            .tenure
             .outbox
             .sender
             .queues()
@@ -238,12 +239,13 @@ impl RegionHandler<DropSend> for Region {
         if self.journal.inspect(traffic).is_some_and(|traffic| traffic != OutboxTraffic::Send) {
             return MessageResult(SendState::OfTransaction);
         }
-        let Some(envelope) = self.outbox.sender.queues().find_map(|queue| queue.take_retrying(number)) else {
+        let Some(envelope) = self.tenure.outbox.sender.queues().find_map(|queue| queue.take_retrying(number))
+        else {
             return MessageResult(SendState::Undecided);
         };
         let (node, entity) = (self.host.system.name(), &*envelope.entity);
         tracing::warn!(%node, shard = self.settings.shard, number, entity, "an operator has dropped a send that failed");
-        self.outbox.arrived.numbers().push(number);
+        self.tenure.outbox.arrived.numbers().push(number);
         self.gather_arrived();
         self.work();
         MessageResult(SendState::Dropping)
@@ -253,7 +255,7 @@ impl RegionHandler<DropSend> for Region {
 impl Region {
     /// The last cause and the number of attempts of those of these sends that wait for a retry.
     fn failures(&self, numbers: &[u64]) -> BTreeMap<u64, (String, u32)> {
-        let queues = self.outbox.sender.queues().take_while(|_| !numbers.is_empty());
+        let queues = self.tenure.outbox.sender.queues().take_while(|_| !numbers.is_empty());
         let failed = queues
             .flat_map(|queue| queue.failed(self.settings.shard, numbers.len(), |it| numbers.contains(&it)));
         failed.map(|send| (send.number, (send.cause, send.attempts))).collect_map()

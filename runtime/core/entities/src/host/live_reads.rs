@@ -24,7 +24,7 @@ impl Region {
         let (ask, entity): (LiveAsk, _) = (side_body(message.call)?, message.entity);
         self.ensure_awake(entity)?;
         let began = self.work_time();
-        let mut after = self.residents.find(entity, began).map_or(0, |it| it.changed);
+        let mut after = self.tenure.residents.find(entity, began).map_or(0, |it| it.changed);
         self.ruled.rules = CallRules { message: ask.json, answer: ask.json, ..CallRules::default() };
         let body = self.stored_message(entity, ask.message, &ask.body)?;
         if ask.is_shown {
@@ -32,7 +32,7 @@ impl Region {
             self.ruled.json_answer = Some((AnswerType::of::<Result<(), ()>>(), JsonForm::Strict));
         }
         let followed = ask.follows.then(|| Arc::new(self.followed_page(&ask)));
-        self.rows.followed.clone_from(&followed);
+        self.tenure.rows.followed.clone_from(&followed);
         let ran = self.run_entity(entity, EntityWork::Message(ask.message, &body), self.ruled.rules.source());
         let ran = ran.map_err(|failed| self.undo(entity, failed));
         self.count_message(entity, ask.message, began, ran.as_ref().err().copied());

@@ -10,10 +10,8 @@ use synod_protocols::shard::{Ended, Verdict, Want};
 use tokio::task::yield_now;
 use tokio::time::sleep;
 
-use crate::host::backlog::Backlog;
 use crate::host::region::{HELD_BYTES_MAX, HeldReply, PAUSE, Region};
-use crate::host::region_parts::{OpenReplies, RegionOutbox};
-use crate::host::row_waits::RowWaits;
+use crate::host::tenure::Tenure;
 use crate::limits::time_slice::TimeSlice;
 use crate::persistence::call_result::CallResult;
 use crate::persistence::change::{ShardCommand, ShardCommandResult};
@@ -26,23 +24,23 @@ impl Region {
     /// Sends the answers that were decided, forgets what belongs to an ended tenure, and does what the owner wants next.
     pub(crate) fn go_on(&mut self, verdicts: Vec<Verdict<HeldReply>>) {
         self.answer_all(verdicts);
-        if self.owner.id() != self.tenure {
+        if self.owner.id() != self.tenure.epoch {
             self.change_tenure();
         }
-        self.rows.owned.settle(|round| self.owner.is_settled(round));
+        self.tenure.rows.owned.settle(|round| self.owner.is_settled(round));
         self.resume_parked();
         self.resume_waiting();
         self.bundle.sent_back.clear();
         self.advance_workflows();
-        self.feeds.announce(|round| self.owner.is_settled(round));
+        self.tenure.feeds.announce(|round| self.owner.is_settled(round));
         self.announce_changes();
-        let posted = self.outbox.sender.last();
+        let posted = self.tenure.outbox.sender.last();
         if !self.waits_for_opening() {
             self.post();
         }
-        if self.backlog.bytes > 0 && !self.backlog.is_urgent {
+        if self.tenure.backlog.bytes > 0 && !self.tenure.backlog.is_urgent {
             self.work_later()
-        } else if self.outbox.sender.last() > posted && self.backlog.bytes > 0 {
+        } else if self.tenure.outbox.sender.last() > posted && self.tenure.backlog.bytes > 0 {
             self.work_soon()
         } else {
             self.work()
@@ -50,26 +48,22 @@ impl Region {
     }
 
     fn change_tenure(&mut self) {
-        self.tenure = self.owner.id();
-        self.residents.clear();
-        self.backlog = Backlog::default();
-        self.parked.clear();
-        self.rows = RowWaits::new(self.journal.clone());
-        self.replies = OpenReplies::default();
-        self.outbox = RegionOutbox::new(self.host.outbox_sender(self.settings.shard));
+        let sender = self.host.outbox_sender(self.settings.shard);
+        self.tenure = Tenure::new(self.owner.id(), self.journal.clone(), sender);
         self.renew_features();
-        if self.tenure.is_some() {
+        if self.tenure.epoch.is_some() {
             self.adopt_wall_clock();
         }
-        tracing::debug!(node = %self.host.system.name(), shard = self.settings.shard, tenure = ?self.tenure, "a tenure has begun or ended");
+        tracing::debug!(node = %self.host.system.name(), shard = self.settings.shard, tenure = ?self.tenure.epoch, "a tenure has begun or ended");
     }
 
     /// Handles the parked messages that can go on.
     fn resume_parked(&mut self) {
         let ready: Vec<EntityName> = self
+            .tenure
             .parked
             .iter()
-            .filter(|(name, it)| self.owner.is_settled(it.round) && !self.rows.reading.contains(*name))
+            .filter(|(name, it)| self.owner.is_settled(it.round) && !self.tenure.rows.reading.contains(*name))
             .map(|(name, _)| name.clone())
             .collect();
         if ready.is_empty() {
@@ -77,8 +71,8 @@ impl Region {
         }
         let mut slice = TimeSlice::for_resumed_calls(&*self.host.system.env().clock);
         for name in ready {
-            for (letter, call) in self.parked.remove(&name).expect("it was there").calls {
-                let answered = *self.rows.answered.entry(letter.id.sender, || 0);
+            for (letter, call) in self.tenure.parked.remove(&name).expect("it was there").calls {
+                let answered = *self.tenure.rows.answered.entry(letter.id.sender, || 0);
                 if self.is_full() || answered > HELD_BYTES_MAX {
                     self.send_back(letter.id, &name);
                 } else if call.flags.knows_cuts && slice.is_over_for(&call.entity) {
@@ -86,7 +80,7 @@ impl Region {
                 } else {
                     let entity = call.entity.clone();
                     let bytes = self.handle_call(letter, None, call).held_bytes();
-                    self.rows.answered.insert(letter.id.sender, answered + bytes);
+                    self.tenure.rows.answered.insert(letter.id.sender, answered + bytes);
                     slice.count_call(&*self.host.system.env().clock, entity);
                 }
             }
@@ -107,15 +101,17 @@ impl Region {
 
     /// Sends the messages of entities that stand in the log.
     fn post(&mut self) {
-        let Some(tenure) = self.owner.tenure().filter(|_| self.outbox.holds.is_empty()) else { return };
-        let last = self.outbox.sender.last();
+        let Some(tenure) = self.owner.tenure().filter(|_| self.tenure.outbox.holds.is_empty()) else {
+            return;
+        };
+        let last = self.tenure.outbox.sender.last();
         let posted: Vec<_> = self.journal.inspect(|journal| {
             // The next owner may hold its outbox.
             let posted = journal.outbox().after(last).take_while(|_| journal.succession().tenure() == tenure);
             posted.map(|(number, posted)| (number, posted.clone(), journal.outbox().trace(number))).collect()
         });
         for (number, posted, trace) in posted {
-            self.outbox.arrived.watch(number, self.outbox.sender.take(number, posted, trace));
+            self.tenure.outbox.arrived.watch(number, self.tenure.outbox.sender.take(number, posted, trace));
         }
     }
 
@@ -160,14 +156,16 @@ impl Region {
                     let claim = ShardCommand::Claim { owner, shards: self.host.placements.shards() };
                     self.write(Ended::Claim, &claim);
                 }
-                Want::Write(round) if self.waits_for_opening() || self.backlog.is_paused(round.number) => {
-                    self.backlog.written(round.number);
-                    self.backlog.has_deferred = true;
+                Want::Write(round)
+                    if self.waits_for_opening() || self.tenure.backlog.is_paused(round.number) =>
+                {
+                    self.tenure.backlog.written(round.number);
+                    self.tenure.backlog.has_deferred = true;
                 }
                 Want::Write(round) => {
                     // A skip must not shorten the reminders that were set after it.
                     self.follow_time_skips();
-                    self.backlog.written(round.number);
+                    self.tenure.backlog.written(round.number);
                     let (tenure, changes, round) = (round.tenure.0, &round.changes, round.number);
                     let command = ShardCommand::Packed { tenure, round, changes: pack_changes(changes) };
                     self.write(Ended::Write, &command);
@@ -211,7 +209,7 @@ impl Region {
         let verdicts =
             journal.inspect(|journal| owner.ended(Ended::Prove(number, true), journal.succession()));
         // A round that this has settled is followed up when its write ends.
-        if self.owner.id() == self.tenure { self.answer_all(verdicts) } else { self.go_on(verdicts) }
+        if self.owner.id() == self.tenure.epoch { self.answer_all(verdicts) } else { self.go_on(verdicts) }
     }
 
     /// Writes a command into the log of the shard, if this node leads its group.

@@ -55,7 +55,7 @@ impl Region {
 
     /// Writes receipts for the sender's earlier messages to an entity that `letter` changes.
     pub(crate) fn record_earlier(&mut self, letter: CallOrigin, entity: &[u8]) {
-        for (number, answered) in self.replies.unrecorded.take(letter.id.sender, entity) {
+        for (number, answered) in self.tenure.replies.unrecorded.take(letter.id.sender, entity) {
             let earlier = CallOrigin { id: MessageId { number, ..letter.id }, ..letter };
             self.gather([self.receipt(earlier, entity, &answered)]);
         }
@@ -64,7 +64,7 @@ impl Region {
     /// Drops a shard's receipts that are kept only because earlier messages keep failing.
     pub(crate) fn drop_pinned(&mut self, sender: u64, Retrying { numbers, next }: &Retrying) {
         // A message under way may have a receipt that the journal lacks.
-        if !is_keeping(sender) || self.replies.in_flight.is_waiting(sender) {
+        if !is_keeping(sender) || self.tenure.replies.in_flight.is_waiting(sender) {
             return;
         }
         let changes: Vec<ShardChange> = self.journal.inspect(|journal| {

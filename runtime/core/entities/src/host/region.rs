@@ -2,7 +2,6 @@
 //!
 //! [`Owner`] decides what may be said, and when. Each node that keeps the shard has a region, and only that of the group's leader owns the shard.
 
-use std::collections::BTreeMap;
 use std::rc::Weak;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,29 +13,21 @@ use synod_actors::entity_name::{EntityName, kind_of};
 use synod_cluster::replicated::Replicated;
 use synod_protocols::prng::Prng;
 use synod_protocols::raft::Role;
-use synod_protocols::shard::{MessageId, Owner, OwnerEpoch};
+use synod_protocols::shard::{MessageId, Owner};
 use synod_telemetry::Gauge;
 use synod_wire::Decoder;
 use synod_wire::error::Cause;
 
-use crate::features::feeds::owned_feeds::OwnedFeeds;
-use crate::features::idempotency::handling::IdempotencyKeys;
 use crate::features::indexes::host::IndexHost;
-use crate::features::indexes::owned::OwnedIndexes;
 use crate::features::live::watches::ShardWatches;
-use crate::features::transactions::handling::Transactions;
 use crate::features::workflows::executions::{Executions, WorkflowHost};
-use crate::host::backlog::Backlog;
 use crate::host::guarded_cell::GuardedCell;
 use crate::host::metrics::{HostMetrics, RegionMetrics};
-use crate::host::region_parts::{
-    BundleState, OpenReplies, OwnerProgress, ParkedCalls, RegionLocks, RegionOutbox,
-};
-use crate::host::reminder_scan::ReminderUpkeep;
-use crate::host::resident_entities::Residents;
-use crate::host::row_waits::RowWaits;
+use crate::host::region_parts::{BundleState, OwnerProgress};
 use crate::host::ruled_turn::RuledTurn;
+use crate::host::tenure::Tenure;
 use crate::host::unread_errors::UnreadErrors;
+use crate::host::write_pacing::{WriteAdmission, WritePacing};
 use crate::limits::memory_budget::{AwakeBytes, MemoryBudget};
 use crate::limits::quarantine::state::WorkQuarantine;
 use crate::limits::write_gate::WriteGate;
@@ -142,28 +133,14 @@ pub(crate) struct Region {
     pub(super) progress: OwnerProgress,
     pub(super) bundle: BundleState,
     pub(super) unread_errors: UnreadErrors,
-
-    /// The tenure to which all further fields belong.
-    pub(super) tenure: Option<OwnerEpoch>,
-    pub(super) residents: Residents,
-    pub(super) parked: BTreeMap<EntityName, ParkedCalls>,
-    pub(super) rows: RowWaits,
-    pub(super) backlog: Backlog,
+    pub(super) ruled: RuledTurn,
+    pub(super) pacing: WritePacing,
     /// `None` while they are being called.
     pub(super) workflows: Option<Box<Executions>>,
     /// Erasures that the workflows have not seen yet, each with its round.
     pub(super) erased: Vec<(EntityName, u64)>,
-    pub(super) keys: IdempotencyKeys,
-    pub(super) transactions: Transactions,
-    pub(super) locks: RegionLocks,
-    pub(super) ruled: RuledTurn,
-    pub(super) replies: OpenReplies,
-    pub(super) outbox: RegionOutbox,
-    pub(super) reminders: ReminderUpkeep,
-    pub(super) feeds: OwnedFeeds,
     pub(super) watches: ShardWatches,
-    /// `None` without a tenure, and until the upgrade is finished.
-    pub(super) indexes: Option<OwnedIndexes>,
+    pub(super) tenure: Tenure,
 }
 
 /// An answer that is held back.
@@ -188,30 +165,19 @@ impl Region {
             cell,
             settings,
             progress: OwnerProgress::default(),
-            rows: RowWaits::new(journal.clone()),
+            tenure: Tenure::new(None, journal.clone(), host.outbox_sender(shard)),
             journal,
             owner: Owner::new(names.next_u64()),
             names,
-            tenure: None,
-            residents: Residents::default(),
             awake: AwakeBytes::new(host.budget.clone()),
-            parked: BTreeMap::new(),
             bundle: BundleState::default(),
             workflows: Some(Box::new(Executions::of_shard(host.workflows.clone(), shard))),
-            keys: IdempotencyKeys::default(),
-            transactions: Transactions::default(),
-            locks: RegionLocks::default(),
             ruled: RuledTurn::default(),
+            pacing: WritePacing::default(),
             erased: Vec::new(),
             unread_errors: UnreadErrors::default(),
-            replies: OpenReplies::default(),
-            outbox: RegionOutbox::new(host.outbox_sender(shard)),
-            backlog: Backlog::default(),
-            feeds: OwnedFeeds::default(),
             watches,
-            indexes: None,
             own_sender: sender_of(shard, shard),
-            reminders: ReminderUpkeep::default(),
             decoder,
             metrics: RegionMetrics::new(host.metrics.clone()),
             host,
@@ -252,12 +218,12 @@ impl Region {
     /// Call it once a second.
     pub(crate) fn tick(&mut self) {
         self.resume_if_opened();
-        if !self.outbox.arrived.numbers().is_empty() && self.owner.tenure().is_some() {
+        if !self.tenure.outbox.arrived.numbers().is_empty() && self.owner.tenure().is_some() {
             self.gather_arrived();
             self.work();
         }
-        if self.outbox.sender.is_outdated() {
-            self.outbox.sender = self.host.outbox_sender(self.settings.shard);
+        if self.tenure.outbox.sender.is_outdated() {
+            self.tenure.outbox.sender = self.host.outbox_sender(self.settings.shard);
             self.go_on(Vec::new());
         }
         // Nothing else wakes the workflows that have waited for merges.
@@ -267,21 +233,24 @@ impl Region {
         }
         self.with_keys(|keys, turn| keys.tick(turn));
         self.evict_idle();
-        self.rows.tick(self.parked.values().flat_map(|it| &it.calls).map(|(origin, _)| origin.id.sender));
+        self.tenure
+            .rows
+            .tick(self.tenure.parked.values().flat_map(|it| &it.calls).map(|(origin, _)| origin.id.sender));
         self.tick_feeds();
         self.prove_for_watches();
         self.follow_wall_clock();
         self.scan_reminders();
         self.announce_next_timer();
         self.report_overdue_reminder();
-        self.forget_delayed_senders();
+        self.admission().forget_delayed_senders();
         self.publish_metrics();
         self.report_unreadable_sends();
-        self.replies.tick();
+        self.tenure.replies.tick();
         let owner = &self.owner;
         self.progress.deposed =
             if owner.id().is_some() && owner.tenure().is_none() { self.progress.deposed + 1 } else { 0 };
-        if self.progress.deposed >= DEPOSED_TICKS_MAX || self.replies.in_flight.senders() > SENDERS_MAX {
+        if self.progress.deposed >= DEPOSED_TICKS_MAX || self.tenure.replies.in_flight.senders() > SENDERS_MAX
+        {
             let name = self.names.next_u64();
             let verdicts = self.owner.resign(name);
             self.go_on(verdicts);
@@ -289,16 +258,18 @@ impl Region {
     }
 
     fn publish_metrics(&mut self) {
-        self.metrics
-            .publish_transactions(std::mem::take(&mut self.transactions.decided), self.locks.table.locked());
-        let Self { metrics, journal, owner, outbox, .. } = self;
+        self.metrics.publish_transactions(
+            std::mem::take(&mut self.tenure.transactions.decided),
+            self.tenure.locks.table.locked(),
+        );
+        let Self { metrics, journal, owner, tenure: Tenure { outbox, .. }, .. } = self;
         let failing = outbox.sender.queues().map(|queue| queue.retrying_count()).sum();
         journal.inspect(|journal| metrics.publish(owner.tenure().map(|_| journal.outbox()), failing));
         metrics.publish_workflows(owner.tenure().map(|_| journal.inspect(|it| it.table().counts().side())));
     }
 
     fn report_unreadable_sends(&self) {
-        for queue in self.outbox.sender.queues() {
+        for queue in self.tenure.outbox.sender.queues() {
             for send in queue.failed(self.settings.shard, REPORTED_SENDS_MAX, |_| true) {
                 let kind = kind_of(&send.entity);
                 if !self.has_pool_for(kind) {
@@ -316,14 +287,19 @@ impl Region {
         self.host.kinds.find(kind).is_some() || is_listed() == Some(true)
     }
 
+    pub(super) fn admission(&mut self) -> WriteAdmission<'_> {
+        let HostContext { system, gate, .. } = &*self.host;
+        WriteAdmission { system, gate, backlog_bytes: self.tenure.backlog.bytes, pacing: &mut self.pacing }
+    }
+
     /// Whether so many changes wait for the log that further messages are sent back.
     pub(crate) const fn is_full(&self) -> bool {
-        self.backlog.bytes > HELD_BYTES_MAX
+        self.tenure.backlog.bytes > HELD_BYTES_MAX
     }
 
     /// Lets entities sleep that are idle, or too many.
     pub(crate) fn evict_idle(&mut self) {
-        let Self { residents, owner, host, awake, .. } = self;
+        let Self { tenure: Tenure { residents, .. }, owner, host, awake, .. } = self;
         let most = (host.awake_share(), awake.report(residents.bytes()));
         residents.sweep(host.system.core.now(), host.options.idle, most, |round| owner.is_settled(round));
         awake.report(residents.bytes());
@@ -354,7 +330,7 @@ impl RegionHandler<AskStatus> for Region {
             shard: self.settings.shard,
             host,
             nodes: self.host.placements.nodes(self.settings.shard),
-            awake: self.residents.len() as u64,
+            awake: self.tenure.residents.len() as u64,
             entities: entities as u64,
             handled: self.metrics.handled,
             sending: sending as u64,

@@ -35,20 +35,8 @@ pub(super) struct OwnerProgress {
     pub(super) deposed: u32,
     /// Whether the shards were founded with another number of them. The region then writes nothing.
     pub(super) is_misfit: bool,
-    /// The senders whose writes were paced lately, each with the first time.
-    pub(super) delayed: Vec<(u64, Timestamp)>,
-    /// Of each type, the shortest messages that wrote while merges were behind, and whether they deleted.
-    pub(super) write_shapes: Vec<(WriteShape, bool)>,
     /// For each sender with a frame that waits for the disk, the frames that came after it.
     pub(super) behind_read: VecMap<u64, Vec<ArrivedBundle>>,
-}
-
-/// The facts from which a region predicts that a message writes. If one type reads and writes, its reads are usually shorter.
-#[derive(Clone, Copy)]
-pub(super) struct WriteShape {
-    /// The numbers of the call and of the message in it. A read with a key is a write.
-    pub(super) types: (u32, u32),
-    pub(super) bytes: usize,
 }
 
 /// It is empty except while the region handles a bundle of messages.
@@ -58,9 +46,7 @@ pub(super) struct BundleState {
     pub(super) fetched: BTreeMap<EntityName, FetchedRecord>,
     /// Entities to which one of its messages was sent back.
     pub(super) sent_back: BTreeSet<EntityName>,
-    /// Whether the message that is being handled waits for a merge, and not for a read.
-    pub(super) awaits_merge: bool,
-    /// Whether that message goes back for lack of time, unless an earlier copy of it was handled.
+    /// Whether the message that is being handled goes back for lack of time, unless an earlier copy of it was handled.
     pub(super) is_cut: bool,
     /// The thread's count of tells and publications before that message. `None` unless its sender asks for its effect.
     pub(super) writes_before: Option<u64>,

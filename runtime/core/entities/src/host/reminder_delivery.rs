@@ -37,7 +37,7 @@ impl Region {
         if letter.sender != self.own_sender {
             return Validity::Valid;
         }
-        let round = changed.max(self.reminders.redated);
+        let round = changed.max(self.tenure.reminders.redated);
         match self.journal.inspect(|journal| journal.outbox().is_cancelled(letter.number)) {
             Some(true) => Validity::Cancelled,
             // That also keeps jobs off, because a reminder starts their tasks.
@@ -64,7 +64,7 @@ impl Region {
         });
         for changes in late {
             if size_of_all(&changes) <= self.settings.round_bytes_max {
-                self.reminders.redated = self.gather(changes);
+                self.tenure.reminders.redated = self.gather(changes);
             }
         }
     }
@@ -87,11 +87,11 @@ impl Region {
 
     /// Reports a reminder that stays unhandled, as when its handler keeps panicking. Call it once a tick.
     pub(super) fn report_overdue_reminder(&mut self) {
-        let earlier = self.reminders.oldest_due.take();
+        let earlier = self.tenure.reminders.oldest_due.take();
         if self.owner.tenure().is_none() || self.host.system.is_closed_for_writes() {
             return;
         }
-        self.reminders.oldest_due = self.journal.inspect(|journal| {
+        self.tenure.reminders.oldest_due = self.journal.inspect(|journal| {
             let number = journal.outbox().first_due_reminder()?;
             let ticks = earlier.filter(|(known, _)| *known == number).map_or(0, |(_, ticks)| ticks + 1);
             let (reminder, OutboxMessage { to: entity, .. }) = journal.outbox().due_reminder(number)?;
@@ -108,7 +108,7 @@ impl Region {
     /// Begins a scan if one is due, or takes its next step.
     pub(super) fn scan_reminders(&mut self) {
         let Some(tenure) = self.owner.tenure().filter(|_| !self.is_full()) else { return };
-        let Some(scan) = &mut self.reminders.running else { return self.begin_scan() };
+        let Some(scan) = &mut self.tenure.reminders.running else { return self.begin_scan() };
         if scan.is_reading || !self.owner.is_settled(scan.round) {
             return;
         }
@@ -120,14 +120,14 @@ impl Region {
             pages.on_reader(move || read_step(&table, last.as_deref(), marked, began_ms)).await
         };
         self.spawn(reading, move |region, step| {
-            if region.tenure == Some(tenure) {
+            if region.tenure.epoch == Some(tenure) {
                 region.end_step(step.and_then(Result::ok));
             }
         });
     }
 
     fn begin_scan(&mut self) {
-        let (system, scans) = (&self.host.system, &self.reminders);
+        let (system, scans) = (&self.host.system, &self.tenure.reminders);
         let (is_marked, count) =
             self.journal.inspect(|it| (it.far_marked().is_some(), it.outbox().reminder_count()));
         let may_mark = self.settings.round_bytes_max >= 2 * FAR_BYTES_MAX;
@@ -137,29 +137,30 @@ impl Region {
         {
             let began_ms = self.wall_ms();
             let round = self.gather([far_mark()]);
-            self.reminders.has_skipped = false;
-            self.reminders.running = Some(ReminderScan { round, began_ms, ..ReminderScan::default() });
+            self.tenure.reminders.has_skipped = false;
+            self.tenure.reminders.running = Some(ReminderScan { round, began_ms, ..ReminderScan::default() });
             self.work();
         }
     }
 
     fn end_step(&mut self, step: Option<ScanStep>) {
-        let Some(scan) = self.reminders.running.take().filter(|_| self.owner.tenure().is_some()) else {
+        let Some(scan) = self.tenure.reminders.running.take().filter(|_| self.owner.tenure().is_some())
+        else {
             return;
         };
         let (found, last, has_skipped) = step.unwrap_or((Vec::new(), None, true));
-        self.reminders.has_skipped |= has_skipped;
+        self.tenure.reminders.has_skipped |= has_skipped;
         for (record, reminder) in found.into_iter().filter(|(record, _)| !scan.is_outdated(record)) {
             self.gather([reminder.load(record)]);
         }
-        if let Some(round) = &mut self.reminders.stepped {
-            *round = self.backlog.last;
+        if let Some(round) = &mut self.tenure.reminders.stepped {
+            *round = self.tenure.backlog.last;
         }
         if last.is_some() {
-            self.reminders.running = Some(ReminderScan { last, is_reading: false, ..scan });
+            self.tenure.reminders.running = Some(ReminderScan { last, is_reading: false, ..scan });
             self.scan_reminders();
         } else {
-            self.reminders.ended = Some(self.host.system.core.now());
+            self.tenure.reminders.ended = Some(self.host.system.core.now());
         }
         self.work();
     }

@@ -116,10 +116,6 @@ impl Residents {
         self.by_name.len()
     }
 
-    pub(crate) fn clear(&mut self) {
-        *self = Self::default();
-    }
-
     /// Lets entities sleep that nobody has used for `idle`, and the longest idle ones until there are `most` with `bytes_max`. Looks at some only, so that this never
     /// takes long. `is_settled` says whether a round stands in the log: an entity with later changes has to stay.
     pub(crate) fn sweep(

@@ -11,15 +11,15 @@ impl Region {
         &mut self,
         changes: impl AsRef<[ShardChange]> + IntoIterator<Item = ShardChange>,
     ) -> u64 {
-        self.reminders.note(changes.as_ref());
-        self.indexes.iter().for_each(|indexes| indexes.note(changes.as_ref()));
-        self.backlog.is_urgent = true;
-        self.rows.marks.note(changes.as_ref());
+        self.tenure.reminders.note(changes.as_ref());
+        self.tenure.indexes.iter().for_each(|indexes| indexes.note(changes.as_ref()));
+        self.tenure.backlog.is_urgent = true;
+        self.tenure.rows.marks.note(changes.as_ref());
         if let written @ 1.. = written_history_bytes(changes.as_ref()) {
             self.host.metrics.history_bytes.inc_by(written);
         }
         let size = size_of_all(changes.as_ref());
-        let Backlog { rounds, bytes, last, open_from, .. } = &mut self.backlog;
+        let Backlog { rounds, bytes, last, open_from, .. } = &mut self.tenure.backlog;
         // The backlog's last round is the open one, because rounds go to the log in order.
         let round = match rounds.back_mut() {
             Some((round, gathered))
@@ -35,9 +35,10 @@ impl Region {
             }
         };
         (*bytes, *last) = (*bytes + size, round);
-        self.rows.owned.stage(changes.as_ref(), round);
-        self.owner.change(changes.into_iter().map(|change| self.feeds.place(with_delay(change), round)));
-        for trimmed in self.feeds.trim() {
+        self.tenure.rows.owned.stage(changes.as_ref(), round);
+        self.owner
+            .change(changes.into_iter().map(|change| self.tenure.feeds.place(with_delay(change), round)));
+        for trimmed in self.tenure.feeds.trim() {
             self.gather([trimmed]);
         }
         round
@@ -45,10 +46,10 @@ impl Region {
 
     /// Adds the messages of entities that were answered, unless a cut holds the outbox.
     pub(crate) fn gather_arrived(&mut self) {
-        if !self.outbox.holds.is_empty() {
+        if !self.tenure.outbox.holds.is_empty() {
             return;
         }
-        for number in std::mem::take(self.outbox.arrived.numbers()) {
+        for number in std::mem::take(self.tenure.outbox.arrived.numbers()) {
             self.gather([ShardChange::Arrived(number)]);
         }
     }

@@ -35,12 +35,12 @@ impl Region {
         if DeclaredKind::conversions_of(&self.host.kinds.settings, kind_of(name)).is_empty() {
             return Ok(());
         }
-        if !self.rows.converting.contains(name) {
+        if !self.tenure.rows.converting.contains(name) {
             if self.convert_next_page(name, work)? == ConversionProgress::Complete {
                 return Ok(());
             }
-            self.rows.converting.insert(name.into());
-            let (tenure, round) = (self.tenure, self.backlog.last);
+            self.tenure.rows.converting.insert(name.into());
+            let (tenure, round) = (self.tenure.epoch, self.tenure.backlog.last);
             self.convert_later(ConversionTask { entity: name.into(), tenure, round, pause: PAGE_PAUSE });
         }
         Err(Failed { why: Unhandled::Paged, is_torn: false, reason: None })
@@ -51,12 +51,12 @@ impl Region {
     }
 
     fn continue_conversion(&mut self, task: ConversionTask) {
-        if self.tenure != task.tenure {
+        if self.tenure.epoch != task.tenure {
             return;
         }
         let name: &str = &task.entity;
         let is_ready = self.owner.tenure().is_some() && self.owner.is_settled(task.round);
-        if !is_ready || self.delays_pages() || self.locks.table.is_locked(name) {
+        if !is_ready || self.delays_pages() || self.tenure.locks.table.is_locked(name) {
             return self
                 .convert_later(ConversionTask { pause: (task.pause * 2).min(PAGE_PAUSE_MAX), ..task });
         }
@@ -66,13 +66,17 @@ impl Region {
         };
         match progress {
             Ok(ConversionProgress::Partial) => {
-                self.convert_later(ConversionTask { round: self.backlog.last, pause: PAGE_PAUSE, ..task });
+                self.convert_later(ConversionTask {
+                    round: self.tenure.backlog.last,
+                    pause: PAGE_PAUSE,
+                    ..task
+                });
                 self.work();
             }
             Err(Unhandled::Paged) => self.read_then(Vec::new(), move |it| it.continue_conversion(task)),
             // After a refusal, each waiting message meets the same page and fails with it.
             Ok(ConversionProgress::Complete) | Err(Unhandled::Refused(_)) => {
-                self.rows.converting.remove(name);
+                self.tenure.rows.converting.remove(name);
                 self.with_workflows(|workflows, turn| workflows.queue_unlocked(turn));
                 self.go_on(Vec::new());
             }
@@ -83,7 +87,7 @@ impl Region {
     fn convert_next_page(&mut self, name: &str, work: WorkSort) -> Result<ConversionProgress, Failed> {
         let mut turn = EntityTurn::new(name.into(), UNIX_EPOCH, self.host.kinds.settings.clone());
         turn.node = Some(self.host.system.core.clone());
-        turn.rows = self.rows.begin_turn();
+        turn.rows = self.tenure.rows.begin_turn();
         let converted = convert_page(&mut turn, self.settings.round_bytes_max / 2);
         let mut gathered = match converted {
             Ok(progress) if turn.rows.changes.is_empty() => return Ok(progress),
@@ -91,9 +95,9 @@ impl Region {
             Ok(progress) => self.gather_page(conversion_changes(turn.rows)).map(|()| progress),
             Err((why, reason)) => Err(Failed { why, is_torn: false, reason }),
         };
-        self.rows.end_turn(name, work, gathered.as_mut().err());
+        self.tenure.rows.end_turn(name, work, gathered.as_mut().err());
         match &gathered {
-            Ok(_) => self.rows.release(name.as_bytes()),
+            Ok(_) => self.tenure.rows.release(name.as_bytes()),
             Err(Failed { reason: Some(reason), .. }) => self.host.refusals.note_entity(kind_of(name), reason),
             Err(_) => {}
         }
@@ -102,7 +106,7 @@ impl Region {
 
     fn gather_page(&mut self, changes: Vec<ShardChange>) -> Result<(), Failed> {
         self.admit(0, &changes)?;
-        self.check_room(&changes)?;
+        self.admission().check_room(&changes)?;
         let rows = changes.iter().filter(|it| matches!(it, ShardChange::Row(RowUpdate::Put { .. }))).count();
         self.host.metrics.converted_rows.inc_by(rows as u64);
         self.gather(changes);

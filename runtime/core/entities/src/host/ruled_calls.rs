@@ -44,7 +44,7 @@ impl Region {
             }
             _ => return Err(cause.into()),
         };
-        let after = self.backlog.last;
+        let after = self.tenure.backlog.last;
         Ok(self.refuse(outer, SideTurn { answer: refusal.to_answer(), changes: Vec::new(), after }))
     }
 
@@ -103,7 +103,7 @@ impl Region {
             return handle(self, SideMessage { call: &call, ..outer });
         }
         let began = self.work_time();
-        let after = self.residents.find(entity, began).map_or(0, |it| it.changed);
+        let after = self.tenure.residents.find(entity, began).map_or(0, |it| it.changed);
         let ran = self.ensure_awake(entity).and_then(|()| self.run(origin, entity, &call));
         self.count_message(entity, call.message, began, ran.as_ref().err().copied());
         let (answer, changed) = ran?;

@@ -69,7 +69,7 @@ impl Region {
             Ok(outcome) => outcome,
             Err(Unhandled::Paged) => self.defer(origin, entity, call),
             Err(Unhandled::Refused(refusal)) => {
-                let after = self.backlog.last;
+                let after = self.tenure.backlog.last;
                 let answer = self.without_changes(refused(refusal.cause()));
                 self.hold(origin, &call.entity, answer, Changed::default(), after)
             }
@@ -110,9 +110,9 @@ impl Region {
         // This comes before the waking, so that the job does not blame the entity for an older program.
         let rewriter = self.host.kinds.find(kind_of(entity)).and_then(|it| it.rewriter(message));
         rewriter.and_then(|it| it.rewrite(&body)).ok_or(Cause::Unsupported)?;
-        if self.keys.kept_answer(self, &SideRecord::Answer.name(entity, &key))?.is_none() {
+        if self.tenure.keys.kept_answer(self, &SideRecord::Answer.name(entity, &key))?.is_none() {
             self.ensure_awake(entity)?;
-            let resident = self.residents.find(entity, self.host.system.core.now());
+            let resident = self.tenure.residents.find(entity, self.host.system.core.now());
             if !resident.is_some_and(|it| it.saving.is_stored()) {
                 return Err(Cause::NoSuchActor.into());
             }
@@ -134,8 +134,11 @@ impl Region {
         body: &[u8],
     ) -> Result<EntityWork<'static>, Unhandled> {
         self.ensure_awake(entity)?;
-        let stored =
-            self.residents.find(entity, self.host.system.core.now()).filter(|it| it.saving.is_stored());
+        let stored = self
+            .tenure
+            .residents
+            .find(entity, self.host.system.core.now())
+            .filter(|it| it.saving.is_stored());
         let present = stored.map(|it| {
             (it.entity.encoded().unwrap_or_default().freeze(), it.saving.unknown().map(str::to_owned))
         });

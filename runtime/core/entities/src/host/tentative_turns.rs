@@ -32,17 +32,21 @@ impl LinkTurn for Region {
     }
 
     fn locks(&mut self) -> &mut EntityLocks {
-        &mut self.locks.table
+        &mut self.tenure.locks.table
     }
 
     fn wait(&mut self, message: SideMessage<'_>, claim: LockClaim<String>) {
-        let since = self.locks.resumed_since.unwrap_or_else(|| self.host.system.core.now());
-        self.locks.table.wait(LockWaiter { claim, since, content: (message.origin, message.call.clone()) });
-        self.locks.has_changed = true;
+        let since = self.tenure.locks.resumed_since.unwrap_or_else(|| self.host.system.core.now());
+        self.tenure.locks.table.wait(LockWaiter {
+            claim,
+            since,
+            content: (message.origin, message.call.clone()),
+        });
+        self.tenure.locks.has_changed = true;
     }
 
     fn fetch(&mut self, entities: &[String], records: &[String]) -> bool {
-        if entities.iter().any(|entity| self.parked.contains_key(entity.as_str())) {
+        if entities.iter().any(|entity| self.tenure.parked.contains_key(entity.as_str())) {
             return false;
         }
         if !self.journal.inspect(|journal| journal.table().has_unread()) {
@@ -51,7 +55,7 @@ impl LinkTurn for Region {
         let names = || records.iter().chain(entities).map(String::as_str);
         let unread = self.unread(names());
         if unread.iter().any(|(name, _)| self.known_record(name).is_none()) {
-            self.locks.wanted.extend(names().map(str::to_owned));
+            self.tenure.locks.wanted.extend(names().map(str::to_owned));
         }
         // If the records are too large for one read, each attempt wakes some of the entities.
         !self.needs_read(&unread)
@@ -66,8 +70,8 @@ impl LinkTurn for Region {
         let (name, began) = (call.entity.as_str(), self.work_time());
         self.ensure_awake(name)?;
         let own = earlier.iter().filter(|turn| turn.entity == name);
-        self.rows.assume(&Vec::from_iter(own.flat_map(|turn| turn.changed.actions.iter().cloned())));
-        let event_number = self.residents.find(name, began).map_or(0, |it| it.saving.event_number());
+        self.tenure.rows.assume(&Vec::from_iter(own.flat_map(|turn| turn.changed.actions.iter().cloned())));
+        let event_number = self.tenure.residents.find(name, began).map_or(0, |it| it.saving.event_number());
         let work = if is_for_owner(&self.host.kinds.settings, call) {
             EntityWork::Change(owner_work(call.clone()))
         } else if call.message == PUT_LINES {
@@ -108,8 +112,8 @@ impl LinkTurn for Region {
     }
 
     fn is_unreachable(&self, call: &TransactionCall) -> bool {
-        let queue = self.outbox.sender.queue_to(&call.entity, OutboxTraffic::Prepare(call.rank()));
-        queue.is_some_and(ShardQueue::is_unreachable) || self.outbox.sender.is_down(&call.entity)
+        let queue = self.tenure.outbox.sender.queue_to(&call.entity, OutboxTraffic::Prepare(call.rank()));
+        queue.is_some_and(ShardQueue::is_unreachable) || self.tenure.outbox.sender.is_down(&call.entity)
     }
 
     fn discard(&mut self, mut turns: Vec<TentativeTurn>) {
@@ -121,8 +125,10 @@ impl LinkTurn for Region {
         awaits_backfill(self.shard(), call)
     }
 
-    fn admit_sends(&self, sender: u64, changes: &[ShardChange]) -> Result<(), Unhandled> {
-        self.admit(sender, changes).and_then(|()| self.check_room(changes)).map_err(|failed| failed.why)
+    fn admit_sends(&mut self, sender: u64, changes: &[ShardChange]) -> Result<(), Unhandled> {
+        self.admit(sender, changes)
+            .and_then(|()| self.admission().check_room(changes))
+            .map_err(|failed| failed.why)
     }
 
     fn stage_turns(&mut self, mut turns: Vec<TentativeTurn>, further: Vec<ShardChange>) -> u64 {
@@ -135,10 +141,10 @@ impl LinkTurn for Region {
                 round = self.gather(changed.state);
             }
             self.watches.mark(&entity, round);
-            self.rows.release(entity.as_bytes());
-            self.residents.note_change(&entity, round, self.host.system.env().clock.lately());
+            self.tenure.rows.release(entity.as_bytes());
+            self.tenure.residents.note_change(&entity, round, self.host.system.env().clock.lately());
             // It has slept since its turn, and must not wake from a record that lacks it.
-            if !self.residents.contains(&entity) {
+            if !self.tenure.residents.contains(&entity) {
                 self.park_until(&entity, round);
             }
         }
@@ -156,7 +162,7 @@ impl LinkTurn for Region {
     }
 
     fn answer_after(&mut self, letter: MessageId, answer: Bytes, round: u64) {
-        self.backlog.is_urgent = true;
+        self.tenure.backlog.is_urgent = true;
         self.owner.handled(HeldReply { letter, answer: CallResult::Success(answer) }, None, round);
     }
 
@@ -186,14 +192,14 @@ impl Region {
     /// Makes an entity anew from its record and its staged changes, so that the next message need not wait for their round.
     pub(super) fn roll_back(&mut self, name: &str) {
         let now = self.host.system.core.now();
-        let Some(changed) = self.residents.find(name, now).map(|it| it.changed) else { return };
+        let Some(changed) = self.tenure.residents.find(name, now).map(|it| it.changed) else { return };
         let records = self.journal.inspect(|journal| {
             let record = self.staged_record(journal, name)?;
             let has_count = record.as_ref().is_some_and(|it| it.read().0.is_some());
             Some((record, if has_count { self.staged_record(journal, &counter_of(name))? } else { None }))
         });
         match records.map(|(record, counter)| self.wake_from(name, record.as_ref(), counter.as_ref())) {
-            Some(Ok(())) => self.residents.note_change(name, changed, now),
+            Some(Ok(())) => self.tenure.residents.note_change(name, changed, now),
             Some(Err(_)) | None => self.renew(name),
         }
     }

@@ -152,7 +152,7 @@ impl ThreadRegions {
                 Some(region) => {
                     _ = region.with(|region| {
                         region.deliver(source, sender, first, predecessor, calls, batch);
-                        meets_lock |= region.locks.table.holds_back(source.name_of(sender));
+                        meets_lock |= region.tenure.locks.table.holds_back(source.name_of(sender));
                     })
                 }
                 None => std::iter::from_fn(|| take_call(&mut calls))

@@ -13,7 +13,7 @@ use crate::features::shard_turn::{
     WorkCheck, WorkFailure,
 };
 use crate::host::region::Region;
-use crate::host::region_parts::WriteShape;
+use crate::host::write_pacing::WriteShape;
 use crate::messages::idempotency::KeyedReply;
 use crate::model::kinds::registry::EntityWork;
 use crate::model::turn_failure::{TurnRefusal, Unhandled};
@@ -56,11 +56,11 @@ impl ShardTurn for Region {
     }
 
     fn scan_rows(&self, scan: &RowScan) -> Result<ScannedRows, UnreadRows> {
-        self.rows.owned.scan_below(&RowLayer::default(), scan)
+        self.tenure.rows.owned.scan_below(&RowLayer::default(), scan)
     }
 
     fn want_rows(&mut self, entity: &str, unread: UnreadRows) -> Unhandled {
-        self.rows.want(entity, None, unread);
+        self.tenure.rows.want(entity, None, unread);
         Unhandled::Paged
     }
 
@@ -69,7 +69,7 @@ impl ShardTurn for Region {
     }
 
     fn last_round(&self) -> u64 {
-        self.backlog.last
+        self.tenure.backlog.last
     }
 
     fn has_room(&self) -> bool {
@@ -81,14 +81,14 @@ impl ShardTurn for Region {
     }
 
     fn is_locked(&self, entity: &str) -> bool {
-        self.locks.table.is_locked(entity)
+        self.tenure.locks.table.is_locked(entity)
     }
 
     fn prepare_entity(&mut self, entity: &str) -> Result<EntityReadiness, TurnRefusal> {
-        if self.is_locked(entity) || self.rows.converting.contains(entity) {
+        if self.is_locked(entity) || self.tenure.rows.converting.contains(entity) {
             return Ok(EntityReadiness::Locked);
         }
-        if let Some(parked) = self.parked.get(entity).filter(|parked| !self.is_settled(parked.round)) {
+        if let Some(parked) = self.tenure.parked.get(entity).filter(|parked| !self.is_settled(parked.round)) {
             return Ok(EntityReadiness::After(parked.round));
         }
         match self.ensure_awake(entity) {
@@ -135,10 +135,10 @@ impl ShardTurn for Region {
     ) -> Result<CallOutcome, Unhandled> {
         let inner = if let EntityWork::Message(number, _) = &work { *number } else { 0 };
         let shape = WriteShape { types: (call.message, inner), bytes: call.body.len() };
-        self.admit_turn(origin.id.sender, shape)?;
+        self.admission().admit_turn(origin.id.sender, shape)?;
         self.ensure_awake(entity)?;
         let began = self.work_time();
-        let after = self.residents.find(entity, began).map_or(0, |it| it.changed);
+        let after = self.tenure.residents.find(entity, began).map_or(0, |it| it.changed);
         let ran =
             self.run_entity(entity, work, self.source_of(origin, call)).and_then(|(answer, mut changed)| {
                 // Of the messages that come here, only those with a key have rules.
@@ -153,7 +153,7 @@ impl ShardTurn for Region {
                 changed.actions.extend(further);
                 changed.actions.push(self.receipt(origin, &call.entity, &answer));
                 self.admit(origin.id.sender, &changed.actions)?;
-                self.admit_write(origin.id.sender, shape, &changed.actions)?;
+                self.admission().admit_write(origin.id.sender, shape, &changed.actions)?;
                 Ok((if is_unchanged { self.without_changes(answer) } else { answer }, changed))
             });
         let ran = ran.map_err(|failed| self.undo(entity, failed));

@@ -15,7 +15,7 @@ use crate::persistence::record::EntityRecord;
 
 impl Region {
     pub(super) fn ensure_awake(&mut self, name: &str) -> Result<(), Unhandled> {
-        if self.residents.contains(name) { Ok(()) } else { self.wake(name) }
+        if self.tenure.residents.contains(name) { Ok(()) } else { self.wake(name) }
     }
 
     /// Makes an entity from what is kept of it.
@@ -62,15 +62,15 @@ impl Region {
         if DeclaredHistory::of(&host.kinds.settings, name).is_some() {
             saving.woken_from = record.cloned().map(Box::new);
         }
-        self.residents.add(name.into(), entity, saving, self.host.system.core.now());
+        self.tenure.residents.add(name.into(), entity, saving, self.host.system.core.now());
         Ok(())
     }
 
     /// Forgets an entity in memory that may differ from what is kept of it, once that is complete.
     pub(super) fn renew(&mut self, name: &str) {
-        let Some(resident) = self.residents.find(name, self.host.system.core.now()) else { return };
+        let Some(resident) = self.tenure.residents.find(name, self.host.system.core.now()) else { return };
         let changed = resident.changed;
-        self.residents.remove(name);
+        self.tenure.residents.remove(name);
         if !self.owner.is_settled(changed) {
             self.park_until(name, changed);
         }
@@ -78,6 +78,6 @@ impl Region {
 
     /// Messages to the entity wait until this round is settled.
     pub(super) fn park_until(&mut self, name: &str, round: u64) {
-        self.parked.entry(name.into()).or_default().round = round;
+        self.tenure.parked.entry(name.into()).or_default().round = round;
     }
 }

@@ -17,8 +17,8 @@ const LOG_TIME_LAG_MAX: Duration = Duration::from_secs(30);
 impl Region {
     /// Call it when a tenure begins.
     pub(super) fn adopt_wall_clock(&mut self) {
-        self.reminders.skipped = self.skipped_time();
-        self.reminders.wall_offset = self.wall_offset();
+        self.tenure.reminders.skipped = self.skipped_time();
+        self.tenure.reminders.wall_offset = self.wall_offset();
         // The log's time stood still while the shard had no leader.
         self.redate();
     }
@@ -30,11 +30,11 @@ impl Region {
         }
         self.follow_time_skips();
         let offset = self.wall_offset();
-        let upkeep = &mut self.reminders;
+        let upkeep = &mut self.tenure.reminders;
         upkeep.wall_offset = upkeep.wall_offset.min(offset);
         if offset - upkeep.wall_offset > LATENESS_MAX {
             upkeep.wall_offset = offset;
-            upkeep.stepped = Some(self.backlog.last);
+            upkeep.stepped = Some(self.tenure.backlog.last);
         }
         if upkeep.running.is_none() && upkeep.stepped.take_if(|round| self.owner.is_settled(*round)).is_some()
         {
@@ -46,10 +46,10 @@ impl Region {
 
     pub(super) fn follow_time_skips(&mut self) {
         let skipped = self.skipped_time();
-        let span = skipped - std::mem::replace(&mut self.reminders.skipped, skipped);
+        let span = skipped - std::mem::replace(&mut self.tenure.reminders.skipped, skipped);
         if !span.is_zero() && self.journal.inspect(|journal| journal.wake().is_some()) {
             self.journal.replica().skip_time(span);
-            self.reminders.ended = None;
+            self.tenure.reminders.ended = None;
         }
     }
 
@@ -57,9 +57,9 @@ impl Region {
     pub(super) fn announce_next_timer(&self) {
         let skips = self.host.system.env().clock.time_skips();
         let Some(skips) = skips.filter(|_| self.owner.tenure().is_some()) else { return };
-        let failing: usize = self.outbox.sender.queues().map(|queue| queue.retrying_count()).sum();
-        let is_busy = self.reminders.running.is_some()
-            || self.reminders.stepped.is_some()
+        let failing: usize = self.tenure.outbox.sender.queues().map(|queue| queue.retrying_count()).sum();
+        let is_busy = self.tenure.reminders.running.is_some()
+            || self.tenure.reminders.stepped.is_some()
             || self.host.workflows.has_running_calls(self.settings.shard);
         self.journal.inspect(|journal| {
             if is_busy || journal.outbox().len() > failing {

@@ -52,7 +52,7 @@ pub(crate) trait LinkTurn: ShardTurn {
     fn discard(&mut self, turns: Vec<TentativeTurn>);
 
     /// Whether the outbox has room for the sends among these changes.
-    fn admit_sends(&self, sender: u64, changes: &[ShardChange]) -> Result<(), Unhandled>;
+    fn admit_sends(&mut self, sender: u64, changes: &[ShardChange]) -> Result<(), Unhandled>;
 
     /// Stages turns and further changes in one round. Gives the last round with any of it.
     fn stage_turns(&mut self, turns: Vec<TentativeTurn>, further: Vec<ShardChange>) -> u64;

@@ -17,7 +17,7 @@ impl Region {
         let is_own = message.origin.id.sender == self.own_sender;
         let record = std::str::from_utf8(&message.call.body).ok().filter(|_| is_own);
         let name = record.ok_or(Cause::Denied)?.to_owned();
-        self.keys.forget(&name);
+        self.tenure.keys.forget(&name);
         let changes = vec![ShardChange::Entity { name, deed: EntityAction::Delete }];
         Ok(self.reply(message, SideTurn { changes, ..SideTurn::default() }))
     }

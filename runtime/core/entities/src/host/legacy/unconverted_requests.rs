@@ -16,7 +16,7 @@ impl Region {
         entity: &str,
         keyed: &KeyedMessage,
     ) -> Result<bool, Unhandled> {
-        let kept = self.keys.kept_answer(self, &SideRecord::Answer.name(entity, &keyed.key))?;
+        let kept = self.tenure.keys.kept_answer(self, &SideRecord::Answer.name(entity, &keyed.key))?;
         Ok(kept.is_some_and(|(_, kept)| kept.fingerprint == fingerprint(&keyed.body)))
     }
 

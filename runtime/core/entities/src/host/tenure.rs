@@ -1,0 +1,63 @@
+//! The state of a region that lasts for one tenure. The next tenure replaces all of it, so that no part can outlive its owner's.
+
+use std::collections::BTreeMap;
+
+use synod_actors::entity_name::EntityName;
+use synod_cluster::replicated::Replicated;
+use synod_protocols::shard::OwnerEpoch;
+
+use crate::features::feeds::owned_feeds::OwnedFeeds;
+use crate::features::idempotency::handling::IdempotencyKeys;
+use crate::features::indexes::owned::OwnedIndexes;
+use crate::features::transactions::handling::Transactions;
+use crate::host::backlog::Backlog;
+use crate::host::region_parts::{OpenReplies, ParkedCalls, RegionLocks, RegionOutbox};
+use crate::host::reminder_scan::ReminderUpkeep;
+use crate::host::resident_entities::Residents;
+use crate::host::row_waits::RowWaits;
+use crate::persistence::journal::Journal;
+use crate::routing::outbox_sender::OutboxSender;
+
+pub(super) struct Tenure {
+    /// `None` while this node does not own the shard. The other fields are empty then.
+    pub(super) epoch: Option<OwnerEpoch>,
+    pub(super) residents: Residents,
+    pub(super) backlog: Backlog,
+    pub(super) parked: BTreeMap<EntityName, ParkedCalls>,
+    pub(super) rows: RowWaits,
+    pub(super) replies: OpenReplies,
+    pub(super) outbox: RegionOutbox,
+    pub(super) feeds: OwnedFeeds,
+    pub(super) reminders: ReminderUpkeep,
+    /// `None` until they are opened.
+    pub(super) indexes: Option<OwnedIndexes>,
+    pub(super) keys: IdempotencyKeys,
+    pub(super) locks: RegionLocks,
+    pub(super) transactions: Transactions,
+}
+
+impl Tenure {
+    /// The region still has to open the feeds, indexes and transactions.
+    pub(super) fn new(epoch: Option<OwnerEpoch>, journal: Replicated<Journal>, sender: OutboxSender) -> Self {
+        Self {
+            epoch,
+            residents: Residents::default(),
+            backlog: Backlog::default(),
+            parked: BTreeMap::new(),
+            rows: RowWaits::new(journal),
+            replies: OpenReplies::default(),
+            outbox: RegionOutbox::new(sender),
+            feeds: OwnedFeeds::default(),
+            reminders: ReminderUpkeep::default(),
+            indexes: None,
+            keys: IdempotencyKeys::default(),
+            locks: RegionLocks::default(),
+            transactions: Transactions::default(),
+        }
+    }
+
+    /// The fencing token that handlers see.
+    pub(super) fn token(&self) -> u64 {
+        self.epoch.map_or(0, |epoch| epoch.0)
+    }
+}
