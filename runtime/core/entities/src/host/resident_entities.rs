@@ -1,8 +1,9 @@
 //! The entities of a shard that are awake. When there are too many, or nobody needs them, the longest idle ones go to sleep.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use foldhash::HashMap;
 use synod_actors::entity_name::EntityName;
 use synod_protocols::Timestamp;
 

@@ -119,5 +119,5 @@ fn stores(journal: &mut Journal, kind: &str) -> bool {
     let reminders = outbox.reminders().map(|(_, posted)| posted);
     let is_reminded = fired.map(|(_, posted)| posted).chain(reminders).any(|it| kind_of(&it.to) == kind);
     let (table, prefix) = (journal.table(), format!("{kind}/"));
-    is_reminded || table.counts().has_kind(kind) || table.names_in_memory(&prefix, None).next().is_some()
+    is_reminded || table.counts().has_kind(kind) || table.has_in_memory(&prefix)
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use synod_cluster::file_backing::{FileBacking, ReadMerged};
 use synod_cluster::replicated::Watched;
-use synod_cluster::{Applied, Frozen, Objection, StateMachine};
+use synod_cluster::{Applied, Frozen, Objection, StateMachine, decode_command};
 use synod_protocols::shard::{Admission, OwnerEpoch, OwnershipHistory, Receipts};
 use synod_protocols::{LogIndex, LogTime};
 use synod_storage::SnapshotContent;
@@ -17,7 +17,7 @@ use crate::persistence::erasure::{AT_ERASURE, TOMBSTONES, erase_answers, erase_r
 use crate::persistence::far_reminders::{FAR_BYTES_MAX, FAR_DELAY, FAR_MARK, FarReminder, far_name, is_far};
 use crate::persistence::merge_policy::RunLimits;
 use crate::persistence::outbox::{Outbox, OutboxMessage, later};
-use crate::persistence::packed_changes::read_command;
+use crate::persistence::packed_changes::{PackedChange, read_changes, read_command};
 use crate::persistence::record::EntityRecord;
 use crate::persistence::rows::scan::RowView;
 use crate::persistence::rows::table::RowTable;
@@ -343,7 +343,23 @@ impl StateMachine for Journal {
     }
 
     fn apply_encoded(&mut self, at: Applied, command: &[u8]) -> Option<ShardCommandResult> {
-        read_command(command).map(|command| self.apply(at, command))
+        let (tenure, round, packed) = match decode_command(command)? {
+            ShardCommand::Packed { tenure, round, changes } => (OwnerEpoch(tenure), round, changes),
+            plain @ (ShardCommand::Claim { .. } | ShardCommand::Write { .. }) => {
+                return Some(self.apply(at, plain));
+            }
+        };
+        let changes = read_changes(&packed)?;
+        self.time = at.time;
+        if self.succession.admit(tenure, round) == Admission::Accepted {
+            for change in changes {
+                match change {
+                    PackedChange::Entity(name, action) => self.happen(at, name, action),
+                    PackedChange::Other(change) => self.change(at, change),
+                }
+            }
+        }
+        Some(ShardCommandResult::Done)
     }
 
     fn admit(command: &[u8]) -> Result<(), Objection> {

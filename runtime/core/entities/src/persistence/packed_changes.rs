@@ -24,6 +24,12 @@ const PUT_ROW: u64 = 10;
 const REMOVE_ROW: u64 = 11;
 const CLEAR_ROWS: u64 = 12;
 
+/// A change that borrows the name of its record.
+pub(super) enum PackedChange<'a> {
+    Entity(&'a str, EntityAction),
+    Other(ShardChange),
+}
+
 pub(crate) fn pack_changes(changes: &[ShardChange]) -> Bytes {
     let (mut out, mut last) = (Vec::with_capacity(size_of_all(changes)), "");
     for change in changes {
@@ -57,25 +63,39 @@ pub(crate) fn read_command(command: &[u8]) -> Option<ShardCommand> {
     }
 }
 
-/// Events and states share the memory of `packed`, because the table copies them.
 pub(crate) fn unpack_changes(packed: &Bytes) -> Option<Vec<ShardChange>> {
+    let owned = |change| match change {
+        PackedChange::Entity(name, deed) => ShardChange::Entity { name: name.to_owned(), deed },
+        PackedChange::Other(change) => change,
+    };
+    Some(read_changes(packed)?.into_iter().map(owned).collect())
+}
+
+/// Names, events and states share the memory of `packed`, because the table copies them. `None` if one change cannot be read.
+pub(super) fn read_changes(packed: &Bytes) -> Option<Vec<PackedChange<'_>>> {
     let (rest, mut changes, mut name) =
         (&mut &packed[..], Vec::with_capacity(packed.len().min(8 << 10) / 32), "");
     while !rest.is_empty() {
-        match take_number(rest)? {
-            NAME => name = take_text(rest)?,
-            ANSWERED => changes.push(ShardChange::Answered {
+        let other = match take_number(rest)? {
+            NAME => {
+                name = take_text(rest)?;
+                continue;
+            }
+            ANSWERED => ShardChange::Answered {
                 letter: MessageId { sender: take_number(rest)?, number: take_number(rest)? },
                 first: take_number(rest)?,
                 answer: take_copy(rest)?,
-            }),
-            ARRIVED => changes.push(ShardChange::Arrived(take_number(rest)?)),
-            PUT_ROW => changes.push(RowUpdate::Put { key: take_copy(rest)?, value: take_copy(rest)? }.into()),
-            REMOVE_ROW => changes.push(RowUpdate::Remove(take_copy(rest)?).into()),
-            CLEAR_ROWS => changes.push(RowUpdate::Clear(take_copy(rest)?).into()),
-            tag => changes
-                .push(ShardChange::Entity { name: name.to_owned(), deed: take_action(tag, rest, packed)? }),
-        }
+            },
+            ARRIVED => ShardChange::Arrived(take_number(rest)?),
+            PUT_ROW => RowUpdate::Put { key: take_copy(rest)?, value: take_copy(rest)? }.into(),
+            REMOVE_ROW => RowUpdate::Remove(take_copy(rest)?).into(),
+            CLEAR_ROWS => RowUpdate::Clear(take_copy(rest)?).into(),
+            tag => {
+                changes.push(PackedChange::Entity(name, take_action(tag, rest, packed)?));
+                continue;
+            }
+        };
+        changes.push(PackedChange::Other(other));
     }
     Some(changes)
 }

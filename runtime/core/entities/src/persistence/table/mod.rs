@@ -12,6 +12,7 @@ pub(crate) mod record_table;
 pub(crate) mod run_scan;
 pub(crate) mod runs;
 pub(crate) mod slot;
+mod slot_bucket;
 mod slot_name;
 pub(crate) mod table_file;
 pub(crate) mod view;

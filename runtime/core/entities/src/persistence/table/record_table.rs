@@ -3,7 +3,6 @@
 //! Each flush ends a generation. Once its file is durable, the slots that have not changed since then are only a cache.
 
 use std::collections::VecDeque;
-use std::collections::btree_map::Entry;
 use std::ops::Deref;
 use std::sync::{Arc, Weak};
 
@@ -158,7 +157,7 @@ impl RecordTable {
                 // An unchanged bucket needs no copy.
                 *frozen = Arc::clone(&empty);
             }
-            if bucket.is_empty() {
+            if bucket.len() == 0 {
                 continue;
             }
             // Writers wait for this loop. To keep it short, it does not load the records of slots that stay as a cache.
@@ -177,7 +176,7 @@ impl RecordTable {
                 // It has changed again, so it was wrongly counted as cached.
                 self.usage.add(name, slot, slot.changed, -1);
                 self.usage.add(name, slot, merged, 1);
-                if let Some(was) = frozen.get(name) {
+                if let Some(was) = frozen.get(name.as_slice()) {
                     slot.in_file = InFile::of(was.presence());
                     if let Some(written) =
                         was.record.as_ref().filter(|_| was.tail_from > 0 && slot.tail_from > 0)
@@ -350,21 +349,18 @@ impl RecordTable {
     pub(super) fn change(&mut self, name: &str, change: impl FnOnce(&mut TableSlot)) {
         let (number, generation) = (bucket_of(name), self.ended + 1);
         let (bucket, runs) = self.view.bucket_and_runs(number, name);
-        let slot = match bucket.entry(name.into()) {
-            Entry::Occupied(entry) => {
-                self.usage.add(name, entry.get(), self.merged, -1);
-                entry.into_mut()
-            }
-            Entry::Vacant(entry) => {
-                let mut slot = TableSlot { made: generation, ..TableSlot::default() };
-                if runs.is_some_and(|runs| runs.may_contain(name)) {
-                    slot.tail_from = slot.record.get_or_insert_default().bytes().len() as u32;
-                    slot.in_file = InFile::Unknown;
-                    self.unknown |= 1 << number;
-                }
-                entry.insert(slot)
-            }
-        };
+        let mut is_new = false;
+        let slot = bucket.get_or_add(name, || {
+            is_new = true;
+            TableSlot { made: generation, ..TableSlot::default() }
+        });
+        if !is_new {
+            self.usage.add(name, slot, self.merged, -1);
+        } else if runs.is_some_and(|runs| runs.may_contain(name)) {
+            slot.tail_from = slot.record.get_or_insert_default().bytes().len() as u32;
+            slot.in_file = InFile::Unknown;
+            self.unknown |= 1 << number;
+        }
         let before = slot.presence();
         change(slot);
         slot.changed = generation;
@@ -385,10 +381,11 @@ impl RecordTable {
         }
     }
 
+    /// The name must have no slot.
     fn insert(&mut self, name: &str, mut slot: TableSlot) {
         self.usage.add(name, &slot, self.merged, 1);
         enqueue(&mut self.queue, name, &mut slot);
-        Arc::make_mut(&mut self.view.buckets[bucket_of(name)]).insert(name.into(), slot);
+        Arc::make_mut(&mut self.view.buckets[bucket_of(name)]).get_or_add(name, || slot);
     }
 
     fn drop_slot(&mut self, name: &str) {

@@ -1,7 +1,8 @@
-//! The key of a slot. A search compares about twenty keys, and would miss the processor's cache for each one behind a pointer.
+//! The key of a slot. A short one needs no allocation, and a comparison then follows no pointer.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
+use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 
 /// Maximum length of a name that needs no allocation.
@@ -16,9 +17,9 @@ pub(super) enum SlotName {
 }
 
 impl SlotName {
-    /// `None` for a long name. A search for the result is quicker than one for its bytes.
+    /// `None` for a long name.
     #[inline]
-    pub(super) fn inline(name: &str) -> Option<Self> {
+    fn inline(name: &str) -> Option<Self> {
         let mut bytes = [0; INLINE_BYTES_MAX];
         bytes.get_mut(..name.len())?.copy_from_slice(name.as_bytes());
         Some(Self::Inline(name.len() as u8, bytes))
@@ -55,6 +56,13 @@ impl Borrow<[u8]> for SlotName {
     #[inline]
     fn borrow(&self) -> &[u8] {
         self.as_slice()
+    }
+}
+
+impl Hash for SlotName {
+    #[inline]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.as_slice().hash(state);
     }
 }
 

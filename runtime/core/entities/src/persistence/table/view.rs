@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io;
-use std::ops::{Bound, ControlFlow};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use synod_storage::SnapshotFile;
@@ -18,13 +18,13 @@ use crate::persistence::table::lookup::{RecordLookup, UnreadRecord, joined};
 use crate::persistence::table::run_scan::{LossVisitor, ScanLoss};
 use crate::persistence::table::runs::{RecordSearch, TableRuns};
 use crate::persistence::table::slot::{InFile, TableSlot};
-use crate::persistence::table::slot_name::SlotName;
+use crate::persistence::table::slot_bucket::SlotBucket;
 use crate::persistence::table::table_file::TableFile;
 
 #[derive(Clone)]
 pub(crate) struct TableView {
     /// A write to a bucket copies it while a clone exists.
-    pub(super) buckets: Vec<Arc<BTreeMap<SlotName, TableSlot>>>,
+    pub(super) buckets: Vec<Arc<SlotBucket>>,
     pub(super) file: Option<Arc<TableRuns>>,
     /// Whether the slots have all records, so that the file is not read.
     pub(super) is_complete: bool,
@@ -89,7 +89,8 @@ impl TableView {
         prefix: &'a str,
         last: Option<&'a str>,
     ) -> impl Iterator<Item = &'a str> {
-        let slots = buckets_after(last).flat_map(move |(bucket, last)| self.slots_of(bucket, prefix, last));
+        let slots =
+            buckets_after(last).flat_map(move |(bucket, last)| self.buckets[bucket].sorted(prefix, last));
         slots.filter(|(_, slot)| self.record_in(slot).is_some()).map(|(name, _)| name)
     }
 
@@ -125,8 +126,12 @@ impl TableView {
 
     /// Whether the count of the records with this prefix may be too low. Filters also pass the names of deleted records.
     pub(crate) fn has_unconfirmed(&self, prefix: &str) -> bool {
-        let is_unknown = |slot: &TableSlot| slot.in_file == InFile::Unknown;
-        (0..BUCKETS).any(|bucket| self.slots_of(bucket, prefix, None).any(|(_, slot)| is_unknown(slot)))
+        self.has_slot(prefix, &|slot| slot.in_file == InFile::Unknown)
+    }
+
+    /// Whether memory has a record with this prefix.
+    pub(crate) fn has_in_memory(&self, prefix: &str) -> bool {
+        self.has_slot(prefix, &|slot| self.record_in(slot).is_some())
     }
 
     /// Whether any record has this prefix. Blocks.
@@ -183,7 +188,7 @@ impl TableView {
         let mut summary = RunSummary { after, erased, ..RunSummary::default() };
         let mut search = RecordSearch::new(&older.files, SnapshotFile::sample);
         summary.counts.expire(self.now);
-        for (name, slot) in self.buckets.iter().flat_map(|bucket| bucket.iter()) {
+        for (name, slot) in self.buckets.iter().flat_map(|bucket| bucket.sorted("", None)) {
             if is_pinned(name) || Some(slot.changed) <= self.changes_after {
                 continue;
             }
@@ -201,8 +206,7 @@ impl TableView {
     }
 
     pub(super) fn slot(&self, name: &str) -> Option<&TableSlot> {
-        let bucket = &self.buckets[bucket_of(name)];
-        SlotName::inline(name).map_or_else(|| bucket.get(name.as_bytes()), |name| bucket.get(&name))
+        self.buckets[bucket_of(name)].get(name.as_bytes())
     }
 
     /// The runs, if they may have a record for a name without a slot.
@@ -215,7 +219,7 @@ impl TableView {
         &mut self,
         bucket: usize,
         name: &str,
-    ) -> (&mut BTreeMap<SlotName, TableSlot>, Option<&Arc<TableRuns>>) {
+    ) -> (&mut SlotBucket, Option<&Arc<TableRuns>>) {
         let needs_runs = self.file_for(name).is_some() && !self.is_erased(name);
         (Arc::make_mut(&mut self.buckets[bucket]), self.file.as_ref().filter(|_| needs_runs))
     }
@@ -232,15 +236,10 @@ impl TableView {
         slot.record.as_ref().filter(|_| !is_expired(slot.expiry, self.now))
     }
 
-    fn slots_of<'a>(
-        &'a self,
-        bucket: usize,
-        prefix: &'a str,
-        last: Option<&'a str>,
-    ) -> impl Iterator<Item = (&'a str, &'a TableSlot)> {
-        let from = last.filter(|last| *last >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
-        let slots = self.buckets[bucket].range::<[u8], _>((from.map(str::as_bytes), Bound::Unbounded));
-        slots.map(|(name, slot)| (&**name, slot)).take_while(move |(name, _)| name.starts_with(prefix))
+    /// Whether a slot with this prefix meets a condition. It sorts nothing.
+    fn has_slot(&self, prefix: &str, holds: &dyn Fn(&TableSlot) -> bool) -> bool {
+        let mut slots = self.buckets.iter().flat_map(|bucket| bucket.iter());
+        slots.any(|(name, slot)| name.as_slice().starts_with(prefix.as_bytes()) && holds(slot))
     }
 
     fn scan_bucket(
@@ -251,7 +250,7 @@ impl TableView {
         visit: ScanVisitor<'_>,
         on_fault: LossVisitor<'_>,
     ) -> io::Result<Option<String>> {
-        let mut slots = self.slots_of(bucket, prefix, last).peekable();
+        let mut slots = self.buckets[bucket].sorted(prefix, last).peekable();
         let mut stops_at = |name: &str, slot: Option<&TableSlot>, stored: Option<TableRow<'_>>| {
             self.scanned(name, slot, stored).map_or(Ok(false), |record| visit(record).map(|it| it.is_break()))
         };
