@@ -12,6 +12,8 @@ use synod_wire::MessageSource;
 use synod_wire::error::{AskError, Cause};
 use synod_wire::json::untyped::json_of;
 
+use crate::features::indexes::owned::OwnedIndexes;
+use crate::features::indexes::upkeep::TurnIndexes;
 use crate::features::shard_turn::{CallOrigin, CallOutcome, Changed, SideMessage, UndoneTurn, check_size};
 use crate::host::receipts::{is_keeping, refused};
 use crate::host::region::{HeldReply, HostContext, Region};
@@ -281,7 +283,9 @@ impl Region {
         };
         let limit = system.core.settings.limits.message_bytes_max;
         let received = IncomingMessage { work, decoder: &mut self.decoder, limit };
-        let indexes = if self.tenure.indexes.is_some() { kinds.indexes(kind_of(name)) } else { &[] };
+        let owned = self.tenure.indexes.as_ref();
+        let definitions = if owned.is_some() { kinds.indexes(kind_of(name)) } else { &[] };
+        let indexes = TurnIndexes { definitions, hasher: owned.and_then(OwnedIndexes::hasher) };
         // A publication or a tell cannot be undone with the turn.
         let restricted = self.ruled.rules.restriction().map(CallEffect::enter);
         let caller = self.ruled.rules.caller.take();

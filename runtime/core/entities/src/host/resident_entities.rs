@@ -20,6 +20,8 @@ pub(crate) struct Resident {
     /// The last round that changed it; zero for none in this tenure.
     pub(crate) changed: u64,
     pub(crate) saving: Saving,
+    /// A hash of its stored index keys, if they are known.
+    pub(crate) index_hash: Option<u64>,
     /// Its part of [`Residents::bytes`].
     bytes: u32,
     used: Timestamp,
@@ -52,7 +54,7 @@ impl Resident {
         saving: Saving,
         now: Timestamp,
     ) -> Self {
-        Self { name, entity, changed: 0, saving, bytes: 0, used: now, number: 0 }
+        Self { name, entity, changed: 0, saving, index_hash: None, bytes: 0, used: now, number: 0 }
     }
 
     /// Estimates its memory anew, and corrects the sum. A state counts twice its encoded size.

@@ -11,7 +11,7 @@ use crate::features::feeds::declaration::has_feed;
 use crate::features::feeds::records::entry_for;
 use crate::features::history::declaration::DeclaredHistory;
 use crate::features::history::recording::record_turn;
-use crate::features::indexes::upkeep::index_turn;
+use crate::features::indexes::upkeep::TurnIndexes;
 use crate::features::shard_turn::{Changed, UndoneTurn, check_size};
 use crate::features::unique_upkeep::EarlierValues;
 use crate::host::resident_entities::Resident;
@@ -19,7 +19,6 @@ use crate::host::saving::Save;
 use crate::model::collections::compatibility::check_collections;
 use crate::model::collections::key_log::log_keys;
 use crate::model::entity::{EntityTurn, millis};
-use crate::model::kinds::index_definition::IndexDefinition;
 use crate::model::kinds::registry::{EntityWork, IncomingMessage};
 use crate::model::stored_schema::collection_marks::CollectionMark;
 use crate::model::turn_failure::Failed;
@@ -39,13 +38,16 @@ pub(crate) fn run_turn(
     call: IncomingMessage<'_>,
     caller: Option<[u32; 4]>,
     mut turn: EntityTurn,
-    indexes: &[IndexDefinition],
+    indexes: TurnIndexes<'_>,
     round_bytes_max: usize,
 ) -> Result<(Bytes, Changed), Failed> {
     let message =
         if let EntityWork::Message(number, body) = &call.work { Some((*number, *body)) } else { None };
-    let Resident { entity, saving, .. } = resident;
+    let Resident { entity, saving, index_hash, .. } = resident;
     let was_stored = saving.is_stored();
+    if was_stored && index_hash.is_none() {
+        *index_hash = indexes.hash_of(entity.as_any());
+    }
     let unique_values = EarlierValues::of(&turn, entity.as_any());
     saving.prepare(&**entity);
     turn.event_number = saving.event_number();
@@ -109,7 +111,7 @@ pub(crate) fn run_turn(
         }
         changed.actions.extend(changes_of(&name, EntityAction::State(state)));
     }
-    index_turn(indexes, &name, entity.as_any(), was_stored.then_some(&rows), &mut changed.actions)?;
+    indexes.update(&name, entity.as_any(), was_stored.then_some(&rows), index_hash, &mut changed.actions)?;
     unique_values.compare(&name, entity.as_any(), &rows, &mut changed)?;
     let key_logs = log_keys(&name, &rows).map_err(|why| Failed { why, is_torn: true, reason: None })?;
     changed.actions.extend(key_logs);

@@ -16,6 +16,7 @@ use synod_protocols::{LogIndex, LogTime, Timestamp};
 use synod_wire::error::{AskError, Cause};
 use synod_wire::{Decoder, Form, SchemaNode, decode, encode};
 
+use crate::features::indexes::upkeep::TurnIndexes;
 use crate::features::shard_turn::UndoneTurn;
 use crate::features::transactions::include::OUTSIDE_TRANSACTION;
 use crate::host::resident_entities::Resident;
@@ -351,7 +352,7 @@ impl<E: Entity> TestEntity<E> {
         // References in messages belong to no node.
         let (decoder, limit) = (&mut Decoder::new(Arc::new(())), Limits::default().message_bytes_max);
         let call = IncomingMessage { work, decoder, limit };
-        let indexes = self.kinds.indexes(kind_of(&self.name));
+        let indexes = TurnIndexes { definitions: self.kinds.indexes(kind_of(&self.name)), hasher: None };
         let ran = run_turn(&mut self.resident, call, None, turn, indexes, usize::MAX);
         if ran.as_ref().map_or_else(|failed| failed.is_torn, |(_, it)| it.undone == Some(UndoneTurn::Torn)) {
             let woken = wake(&self.kinds, &self.journal, &self.name);

@@ -1,5 +1,6 @@
 //! The indexes of a shard during one tenure: corrects their heads, and runs their backfills.
 
+use std::hash::RandomState;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -19,6 +20,7 @@ use crate::persistence::rows::keys::{RowSpace, RowSpan};
 pub(crate) struct OwnedIndexes {
     backfills: Vec<Rc<Backfill>>,
     tasks: Vec<AbortHandle>,
+    hasher: RandomState,
 }
 
 impl OwnedIndexes {
@@ -52,6 +54,11 @@ impl OwnedIndexes {
             }
         }
         owned
+    }
+
+    /// For [`TurnIndexes::hasher`](super::upkeep::TurnIndexes::hasher).
+    pub(crate) fn hasher(&self) -> Option<&RandomState> {
+        self.backfills.iter().all(|it| it.is_complete.get()).then_some(&self.hasher)
     }
 
     /// Call it with all changes that the owner gathers.

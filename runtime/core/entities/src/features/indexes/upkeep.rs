@@ -1,8 +1,10 @@
 //! Adds the rows of an entity's indexes to the changes of its turn.
 //!
 //! The old keys come from the stored list, never from the old state. So a turn leaves the right rows whichever program wrote before.
+//! Once all lists are those of this program, a turn that leaves the keys as they are does not read them.
 
 use std::any::Any;
+use std::hash::{BuildHasher, Hash, Hasher, RandomState};
 use std::io;
 
 use synod_actors::entity_name::kind_of;
@@ -17,6 +19,44 @@ use crate::persistence::change::ShardChange;
 use crate::persistence::rows::keys::{RowSpace, RowSpan};
 use crate::persistence::rows::scan::{RowScan, RowView, ScannedRows};
 
+/// The indexes of an entity's kind.
+#[derive(Clone, Copy)]
+pub(crate) struct TurnIndexes<'a> {
+    pub(crate) definitions: &'a [IndexDefinition],
+    /// `None` while a stored list may differ from the keys of its entity's state.
+    pub(crate) hasher: Option<&'a RandomState>,
+}
+
+impl TurnIndexes<'_> {
+    /// A hash of all keys of a state. `None` if it cannot stand for the stored lists.
+    pub(crate) fn hash_of(self, state: &dyn Any) -> Option<u64> {
+        let mut hasher = self.hasher.filter(|_| !self.definitions.is_empty())?.build_hasher();
+        for index in self.definitions {
+            index.keys_of(state).ok()?.hash(&mut hasher);
+        }
+        Some(hasher.finish())
+    }
+
+    /// As [`index_turn`]. `known` is the hash of the keys before the turn, and becomes that of the keys after it.
+    pub(crate) fn update(
+        self,
+        entity: &str,
+        state: &dyn Any,
+        rows: Option<&TurnRows>,
+        known: &mut Option<u64>,
+        changes: &mut Vec<ShardChange>,
+    ) -> Result<(), Failed> {
+        if let Some(before) = *known {
+            let Some(exists) = exists_after(entity, changes) else { return Ok(()) };
+            *known = exists.then(|| self.hash_of(state)).flatten();
+            if *known == Some(before) {
+                return Ok(());
+            }
+        }
+        index_turn(self.definitions, entity, state, rows, changes)
+    }
+}
+
 /// `state` is that after the turn. `rows` is `None` if the entity had no record before it, and so no keys.
 pub(crate) fn index_turn(
     indexes: &[IndexDefinition],
@@ -28,9 +68,7 @@ pub(crate) fn index_turn(
     if indexes.is_empty() {
         return Ok(());
     }
-    let Some((_, exists)) = changes.iter().filter_map(state_change).rfind(|(name, _)| *name == entity) else {
-        return Ok(());
-    };
+    let Some(exists) = exists_after(entity, changes) else { return Ok(()) };
     let mut result = Ok(());
     for index in indexes {
         let keys = if exists { index.keys_of(state) } else { Ok(Vec::new()) };
@@ -70,6 +108,11 @@ pub(crate) fn stored_index_removal(rows: &RowView, entity: &str) -> io::Result<V
         changes.extend(index.replace(entity, list_in(&stored), &[]));
     }
     Ok(changes)
+}
+
+/// Whether the entity has a record after these changes. `None` if they leave its state as it is.
+fn exists_after(entity: &str, changes: &[ShardChange]) -> Option<bool> {
+    changes.iter().filter_map(state_change).rfind(|(name, _)| *name == entity).map(|(_, exists)| exists)
 }
 
 fn list_in(scanned: &ScannedRows) -> &[u8] {
