@@ -173,6 +173,10 @@ impl Spawner for Arbiters {
         Ok(())
     }
 
+    fn has_thread_by_links(&self) -> bool {
+        self.links.is_some()
+    }
+
     fn runs_program_by_links(&self) -> bool {
         self.runs_program_by_links
     }

@@ -112,7 +112,7 @@ pub trait Spawner: Send + Sync + 'static {
 
     /// Whether [`Spawner::start_by_links`] takes work.
     fn has_thread_by_links(&self) -> bool {
-        self.start_by_links(Box::new(|| ())).is_ok()
+        false
     }
 
     /// Whether work that may run code of the program is given to [`Spawner::start_by_links`] too.

@@ -20,7 +20,6 @@ mod queue_answers;
 mod queue_backlog;
 pub(crate) mod queue_load;
 mod queue_stream;
-mod request_tasks;
 pub(crate) mod routes;
 mod ruled_calls;
 pub(crate) mod schemas;

@@ -1,6 +1,6 @@
 //! The frames of a queue: puts its bundles into its window, hands out their answers, and takes refused calls back.
 //!
-//! All frames of a stream are packed and answered on one thread at a time. [`stream_order`](super::stream_order) has the rules.
+//! All frames of a stream are packed and answered on one thread. [`stream_order`](super::stream_order) has the rules.
 
 use std::ops::Range;
 use std::time::Duration;

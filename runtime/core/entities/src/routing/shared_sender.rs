@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use synod_actors::actor::ActorSystem;
+use synod_actors::env::{Start, spawn_boxed};
 use synod_actors::links::Session;
 use synod_protocols::Outcome;
 use synod_protocols::vec_map::VecMap;
@@ -25,7 +26,6 @@ use crate::routing::call_bundle::CallBundle;
 use crate::routing::locator::{RegionRef, ShardLocator};
 use crate::routing::packing::{put_bundle, take_bundle_answers, take_call_answer};
 use crate::routing::placement_store::PlacementStore;
-use crate::routing::request_tasks::{RequestPlace, RequestTasks};
 use crate::routing::shard_queue::{LINGER, Sending, ShardQueue};
 use crate::routing::shard_task::{IDLE_TIMEOUT, OfferedThread, PROBE_INTERVAL};
 
@@ -42,7 +42,6 @@ const ROUND_TRIP_MAX: Duration = Duration::from_millis(20);
 /// A node has one for its callers to each pool, and one for the outboxes of each pool that it hosts.
 pub(crate) struct SharedSender {
     system: ActorSystem,
-    tasks: RequestTasks,
     threads: Mutex<VecMap<HostThreadKey, Weak<HostThread>>>,
 }
 
@@ -63,7 +62,9 @@ pub(crate) struct RoutedQueue {
 /// One thread of a host, as a destination.
 struct HostThread {
     host: String,
-    place: Arc<RequestPlace>,
+    /// Its number. For the shards of this node, that is the thread of their regions.
+    place: usize,
+    is_remote: bool,
     state: Mutex<HostThreadState>,
     answered: Notify,
 }
@@ -122,8 +123,7 @@ impl RoutedQueue {
 
 impl SharedSender {
     pub(crate) fn new(system: &ActorSystem) -> Arc<Self> {
-        let tasks = RequestTasks::new(system.env().spawner.clone());
-        Arc::new(Self { system: system.clone(), tasks, threads: Mutex::default() })
+        Arc::new(Self { system: system.clone(), threads: Mutex::default() })
     }
 
     pub(crate) const fn system(&self) -> &ActorSystem {
@@ -208,10 +208,9 @@ impl SharedSender {
         }
         let (ready, has_failed) = (Vec::new(), false);
         let state = HostThreadState { region, streams, has_failed, link, ready, unanswered: 0, last_answer };
-        // For a host's own shards, this is the thread of their regions.
-        let place = RequestPlace::new(number as usize, host != self.system.name().as_str());
+        let (place, is_remote) = (number as usize, host != self.system.name().as_str());
         let (host, state) = (host.to_owned(), Mutex::new(state));
-        let thread = Arc::new(HostThread { host, place, state, answered: Notify::new() });
+        let thread = Arc::new(HostThread { host, place, is_remote, state, answered: Notify::new() });
         threads.retain(|_, thread| thread.strong_count() > 0);
         threads.insert(key, Arc::downgrade(&thread));
         thread
@@ -237,9 +236,16 @@ impl SharedSender {
         }
     }
 
+    /// A request to another node runs on the thread of the links, so its calls and answers pass through no third thread.
+    ///
+    /// All requests to one thread of a host run in the same place, because their frames would otherwise overtake each other.
     fn start_request(self: &Arc<Self>, thread: &Arc<HostThread>) {
         let (this, requested) = (self.clone(), thread.clone());
-        self.tasks.start(&thread.place, Box::pin(async move { this.request(&requested).await }));
+        let start: Start = Box::new(move || drop(spawn_boxed(async move { this.request(&requested).await })));
+        let spawner = &self.system.env().spawner;
+        if let Err(start) = if thread.is_remote { spawner.start_by_links(start) } else { Err(start) } {
+            spawner.start_at(thread.place, start);
+        }
     }
 
     /// Sends the bundles of the queues that are ready, and collects their answers.
@@ -332,7 +338,6 @@ impl SharedSender {
                 bundles.push(Some((routed, bundle)));
             }
         }
-        thread.place.note_size(packed.len());
         let (awaits_silence, until) = (until > now + PROBE_INTERVAL, until.min(now + PROBE_INTERVAL));
         let message = if streams {
             BundleRequest::Stream { frames: packed.freeze() }
