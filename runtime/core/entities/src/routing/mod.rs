@@ -23,6 +23,7 @@ mod queue_stream;
 pub(crate) mod routes;
 mod ruled_calls;
 pub(crate) mod schemas;
+mod sender_backlog;
 pub(crate) mod shard_queue;
 pub(crate) mod shard_task;
 pub(crate) mod shared_sender;

@@ -30,6 +30,7 @@ pub(crate) struct QueueLoad {
 }
 
 /// Counts an ask as open until it is dropped.
+#[cfg_attr(test, derive(Default))]
 pub(crate) struct OpenCallToken {
     _counted: Arc<()>,
 }

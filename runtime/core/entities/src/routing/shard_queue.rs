@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use synod_actors::actor::{ActorSystem, EntityEnvelope};
-use synod_actors::entity_name::EntityName;
 use synod_actors::overload::RequestMark;
 use synod_wire::error::Cause;
 use tokio::sync::Notify;
@@ -18,9 +17,9 @@ use crate::messages::admin::FailedSend;
 use crate::messages::delivery::Retrying;
 use crate::routing::call_bundle::{CallBundle, Queued};
 use crate::routing::deferred_calls::DeferredCalls;
-use crate::routing::fair_order::CallClass;
 use crate::routing::packing::TRACED_MAX;
 use crate::routing::queue_load::QueueLoad;
+use crate::routing::sender_backlog::SenderBacklog;
 use crate::routing::stream_order::CallWindow;
 
 /// Maximum number of messages that wait, and of their bytes.
@@ -71,27 +70,7 @@ pub(super) struct State {
     pub(super) window: CallWindow<Queued>,
     /// Why a request with a frame of the window has failed.
     pub(super) failure: Option<Cause>,
-    pub(super) backlog: BacklogState,
-}
-
-/// What a queue remembers from one bundle to the next while its host cannot keep up.
-#[derive(Default)]
-pub(super) struct BacklogState {
-    /// The length of the next bundle. `None` without a backlog.
-    pub(super) chosen: Option<usize>,
-    /// About how many calls the host handles of one bundle.
-    pub(super) capacity: usize,
-    /// The class at the front of that bundle.
-    pub(super) first_class: CallClass,
-    /// Whether ordinary calls were cut when they last stood at the front.
-    pub(super) is_ordinary_behind: bool,
-    pub(super) hot_entities: Vec<EntityName>,
-    /// How long the slower ones of the last bundles took.
-    pub(super) bundle_time: Duration,
-    /// During an overload, the excess is refused after so many further requests, without waiting for the bundle's answer.
-    pub(super) shed_after: Option<usize>,
-    /// No tell expires before this time. Each answered bundle moves it.
-    pub(super) tells_until: Option<Instant>,
+    pub(super) backlog: SenderBacklog,
 }
 
 /// Who sends the next bundle of a queue.
@@ -156,11 +135,7 @@ impl ShardQueue {
             queued.request = RequestMark::count_call();
             queued.token = self.load.as_ref().map(|load| load.open_ask());
         }
-        let mut has_excess = false;
-        if let Some(left) = state.backlog.shed_after.as_mut().filter(|_| queued.request.is_some()) {
-            *left = left.saturating_sub(1);
-            has_excess = *left == 0;
-        }
+        let has_excess = queued.request.is_some() && state.backlog.count_request();
         let starts = self.queue(state, queued);
         if has_excess {
             self.shed_excess(system, now);

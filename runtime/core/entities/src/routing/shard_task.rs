@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use crate::messages::delivery::{Deliver, DeliverReply};
 use crate::routing::call_bundle::CallBundle;
 use crate::routing::locator::ShardLocator;
-use crate::routing::queue_backlog::AnsweredBundle;
+use crate::routing::sender_backlog::AnsweredBundle;
 use crate::routing::shard_queue::ShardQueue;
 
 /// How long a sender without messages keeps what it knows of an owner.
