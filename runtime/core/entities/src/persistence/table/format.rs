@@ -116,7 +116,8 @@ impl<'a> TableRow<'a> {
             let (found, _) = take_part(&mut rows)
                 .zip(take_part(&mut rows))
                 .ok_or_else(|| invalid("a malformed record"))?;
-            if found == name.as_bytes() {
+            // Adjacent names mostly differ in their last byte, and comparing that needs no call.
+            if found.last() == name.as_bytes().last() && found == name.as_bytes() {
                 return Self::take(&mut row).map(Some);
             }
         }
