@@ -4,4 +4,5 @@ mod builds;
 mod items;
 mod queries;
 mod sweep;
+mod unchanged_keys;
 mod versions;

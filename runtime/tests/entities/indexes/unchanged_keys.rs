@@ -1,0 +1,48 @@
+//! Turns that leave an entity's keys as they are.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::sleep;
+
+use crate::entities::indexes::builds::{fill_one_shard, remaining};
+use crate::entities::indexes::items::{
+    Item, Unindexed, assert_equal_to_scan, items, kinds, offer, set, with_items,
+};
+use crate::entities::indexes::versions::with_one_host;
+use crate::entities::world::NAMES;
+
+#[test]
+fn only_a_turn_that_changes_the_keys_reads_the_stored_ones() {
+    with_one_host(kinds::<Item>().with_memory_budget(0), async |world| {
+        let reruns = || world.gauge("d", r#"synod_entity_reruns_total{pool="default"}"#);
+        set(&world, "one", &[offer("ann", 1)]).await;
+        sleep(Duration::from_secs(5)).await;
+        world.restart(None).await;
+        world.rest().await;
+        set(&world, "one", &[offer("ann", 1)]).await;
+        assert_eq!(reruns(), 0);
+        set(&world, "one", &[offer("bob", 1)]).await;
+        assert_eq!(reruns(), 1);
+        set(&world, "one", &[offer("ann", 1)]).await;
+        assert_eq!(assert_equal_to_scan(&world).await, 1);
+    });
+}
+
+/// The build skips an entity that changes during its step.
+#[test]
+fn during_a_build_each_turn_writes_the_keys() {
+    with_items(2, kinds::<Unindexed>(), async |world| {
+        let ids = fill_one_shard(&world, 900).await;
+        world.restart(Some(kinds::<Item>())).await;
+        while NAMES.iter().all(|host| remaining(&world, host) == 0) {
+            sleep(Duration::from_millis(1)).await;
+        }
+        let rewrite = async |(number, id): (u64, &String)| {
+            sleep(Duration::from_millis(number % 31)).await;
+            set(&world, id, &items(&world).get(id).offers().await.unwrap()).await;
+        };
+        join_all((0..).zip(&ids).map(rewrite)).await;
+        assert_eq!(assert_equal_to_scan(&world).await, 900);
+    });
+}
