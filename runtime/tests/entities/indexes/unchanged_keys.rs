@@ -13,14 +13,11 @@ use crate::entities::indexes::versions::with_one_host;
 use crate::entities::world::NAMES;
 
 #[test]
-fn only_a_turn_that_changes_the_keys_reads_the_stored_ones() {
+fn an_awake_entity_reads_its_stored_keys_again_only_if_they_change() {
     with_one_host(kinds::<Item>().with_memory_budget(0), async |world| {
         let reruns = || world.gauge("d", r#"synod_entity_reruns_total{pool="default"}"#);
         set(&world, "one", &[offer("ann", 1)]).await;
         sleep(Duration::from_secs(5)).await;
-        world.restart(None).await;
-        world.rest().await;
-        set(&world, "one", &[offer("ann", 1)]).await;
         assert_eq!(reruns(), 0);
         set(&world, "one", &[offer("bob", 1)]).await;
         assert_eq!(reruns(), 1);

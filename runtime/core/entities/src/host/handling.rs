@@ -12,7 +12,6 @@ use synod_wire::MessageSource;
 use synod_wire::error::{AskError, Cause};
 use synod_wire::json::untyped::json_of;
 
-use crate::features::indexes::owned::OwnedIndexes;
 use crate::features::indexes::upkeep::TurnIndexes;
 use crate::features::shard_turn::{CallOrigin, CallOutcome, Changed, SideMessage, UndoneTurn, check_size};
 use crate::host::receipts::{is_keeping, refused};
@@ -285,7 +284,7 @@ impl Region {
         let received = IncomingMessage { work, decoder: &mut self.decoder, limit };
         let owned = self.tenure.indexes.as_ref();
         let definitions = if owned.is_some() { kinds.indexes(kind_of(name)) } else { &[] };
-        let indexes = TurnIndexes { definitions, hasher: owned.and_then(OwnedIndexes::hasher) };
+        let indexes = TurnIndexes { definitions, hasher: owned.map(|it| &it.hasher) };
         // A publication or a tell cannot be undone with the turn.
         let restricted = self.ruled.rules.restriction().map(CallEffect::enter);
         let caller = self.ruled.rules.caller.take();

@@ -45,9 +45,6 @@ pub(crate) fn run_turn(
         if let EntityWork::Message(number, body) = &call.work { Some((*number, *body)) } else { None };
     let Resident { entity, saving, index_hash, .. } = resident;
     let was_stored = saving.is_stored();
-    if was_stored && index_hash.is_none() {
-        *index_hash = indexes.hash_of(entity.as_any());
-    }
     let unique_values = EarlierValues::of(&turn, entity.as_any());
     saving.prepare(&**entity);
     turn.event_number = saving.event_number();

@@ -3,7 +3,7 @@
 //! A step reads all changes before its start. It skips the entities that change later, because their turns write their rows.
 //! The head records each step, so the next owner resumes. A step waits for the round before it, and so for the memory budget.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -46,8 +46,6 @@ pub(super) struct Backfill {
     comparison: Arc<KeyComparison>,
     /// During a step, the entities that have changed since its start.
     changed: RefCell<Option<BTreeSet<String>>>,
-    /// Whether all entities have the rows that this program gives them.
-    pub(super) is_complete: Cell<bool>,
 }
 
 impl Backfill {
@@ -58,14 +56,7 @@ impl Backfill {
         index: Arc<HostedIndex>,
     ) -> Rc<Self> {
         let comparison = KeyComparison::new(context, index.clone());
-        Rc::new(Self {
-            shard,
-            host,
-            index,
-            comparison,
-            changed: RefCell::default(),
-            is_complete: Cell::new(false),
-        })
+        Rc::new(Self { shard, host, index, comparison, changed: RefCell::default() })
     }
 
     pub(super) fn note(&self, changes: &[ShardChange]) {
@@ -83,7 +74,6 @@ impl Backfill {
                 head = self.compare_all(head).await?;
             }
         }
-        self.is_complete.set(true);
         self.end();
         Some(())
     }

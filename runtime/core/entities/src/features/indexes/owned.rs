@@ -20,7 +20,8 @@ use crate::persistence::rows::keys::{RowSpace, RowSpan};
 pub(crate) struct OwnedIndexes {
     backfills: Vec<Rc<Backfill>>,
     tasks: Vec<AbortHandle>,
-    hasher: RandomState,
+    /// Hashes the keys of awake entities with a secret seed.
+    pub(crate) hasher: RandomState,
 }
 
 impl OwnedIndexes {
@@ -54,11 +55,6 @@ impl OwnedIndexes {
             }
         }
         owned
-    }
-
-    /// For [`TurnIndexes::hasher`](super::upkeep::TurnIndexes::hasher).
-    pub(crate) fn hasher(&self) -> Option<&RandomState> {
-        self.backfills.iter().all(|it| it.is_complete.get()).then_some(&self.hasher)
     }
 
     /// Call it with all changes that the owner gathers.

@@ -1,7 +1,7 @@
 //! Adds the rows of an entity's indexes to the changes of its turn.
 //!
 //! The old keys come from the stored list, never from the old state. So a turn leaves the right rows whichever program wrote before.
-//! Once all lists are those of this program, a turn that leaves the keys as they are does not read them.
+//! After that, an awake entity keeps a hash of its lists, and a turn with the same keys does not read them.
 
 use std::any::Any;
 use std::hash::{BuildHasher, Hash, Hasher, RandomState};
@@ -23,21 +23,14 @@ use crate::persistence::rows::scan::{RowScan, RowView, ScannedRows};
 #[derive(Clone, Copy)]
 pub(crate) struct TurnIndexes<'a> {
     pub(crate) definitions: &'a [IndexDefinition],
-    /// `None` while a stored list may differ from the keys of its entity's state.
+    /// Without it, each turn that changes the state reads the lists.
     pub(crate) hasher: Option<&'a RandomState>,
 }
 
 impl TurnIndexes<'_> {
-    /// A hash of all keys of a state. `None` if it cannot stand for the stored lists.
-    pub(crate) fn hash_of(self, state: &dyn Any) -> Option<u64> {
-        let mut hasher = self.hasher.filter(|_| !self.definitions.is_empty())?.build_hasher();
-        for index in self.definitions {
-            index.keys_of(state).ok()?.hash(&mut hasher);
-        }
-        Some(hasher.finish())
-    }
-
-    /// As [`index_turn`]. `known` is the hash of the keys before the turn, and becomes that of the keys after it.
+    /// As [`index_turn`]. `known` is the hash of the entity's stored lists, if an earlier turn has compared or written them.
+    ///
+    /// A hash of the state at a wake would not do, because a check leaves the lists of an entity that cannot wake as they are.
     pub(crate) fn update(
         self,
         entity: &str,
@@ -46,14 +39,25 @@ impl TurnIndexes<'_> {
         known: &mut Option<u64>,
         changes: &mut Vec<ShardChange>,
     ) -> Result<(), Failed> {
-        if let Some(before) = *known {
-            let Some(exists) = exists_after(entity, changes) else { return Ok(()) };
-            *known = exists.then(|| self.hash_of(state)).flatten();
-            if *known == Some(before) {
-                return Ok(());
-            }
+        if self.definitions.is_empty() {
+            return Ok(());
         }
-        index_turn(self.definitions, entity, state, rows, changes)
+        let Some(exists) = exists_after(entity, changes) else { return Ok(()) };
+        let hash = exists.then(|| self.hash_of(state)).flatten();
+        if hash.is_none() || hash != *known {
+            index_turn(self.definitions, entity, state, rows, changes)?;
+        }
+        *known = hash;
+        Ok(())
+    }
+
+    /// `None` if an index gives no keys for this state.
+    fn hash_of(self, state: &dyn Any) -> Option<u64> {
+        let mut hasher = self.hasher?.build_hasher();
+        for index in self.definitions {
+            index.keys_of(state).ok()?.hash(&mut hasher);
+        }
+        Some(hasher.finish())
     }
 }
 
