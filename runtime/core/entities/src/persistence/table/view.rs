@@ -89,8 +89,8 @@ impl TableView {
         prefix: &'a str,
         last: Option<&'a str>,
     ) -> impl Iterator<Item = &'a str> {
-        let slots =
-            buckets_after(last).flat_map(move |(bucket, last)| self.buckets[bucket].sorted(prefix, last));
+        let slots = buckets_after(last)
+            .flat_map(move |(bucket, last)| self.buckets[bucket].sorted(prefix, last, None));
         slots.filter(|(_, slot)| self.record_in(slot).is_some()).map(|(name, _)| name)
     }
 
@@ -188,7 +188,8 @@ impl TableView {
         let mut summary = RunSummary { after, erased, ..RunSummary::default() };
         let mut search = RecordSearch::new(&older.files, SnapshotFile::sample);
         summary.counts.expire(self.now);
-        for (name, slot) in self.buckets.iter().flat_map(|bucket| bucket.sorted("", None)) {
+        for (name, slot) in self.buckets.iter().flat_map(|bucket| bucket.sorted("", None, self.changes_after))
+        {
             if is_pinned(name) || Some(slot.changed) <= self.changes_after {
                 continue;
             }
@@ -250,7 +251,7 @@ impl TableView {
         visit: ScanVisitor<'_>,
         on_fault: LossVisitor<'_>,
     ) -> io::Result<Option<String>> {
-        let mut slots = self.buckets[bucket].sorted(prefix, last).peekable();
+        let mut slots = self.buckets[bucket].sorted(prefix, last, self.changes_after).peekable();
         let mut stops_at = |name: &str, slot: Option<&TableSlot>, stored: Option<TableRow<'_>>| {
             self.scanned(name, slot, stored).map_or(Ok(false), |record| visit(record).map(|it| it.is_break()))
         };
