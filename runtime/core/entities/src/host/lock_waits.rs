@@ -68,7 +68,11 @@ impl Region {
             return;
         }
         self.tenure.locks.has_timer = true;
-        self.spawn(sleep(POLL_INTERVAL), |region, ()| {
+        let epoch = self.tenure.epoch;
+        self.spawn(sleep(POLL_INTERVAL), move |region, ()| {
+            if region.tenure.epoch != epoch {
+                return;
+            }
             region.tenure.locks.has_timer = false;
             let mut transactions = std::mem::take(&mut region.tenure.transactions);
             transactions.tick(region);
@@ -121,7 +125,11 @@ impl Region {
             return;
         }
         self.tenure.locks.is_reading = true;
-        self.read_then(self.unread(self.tenure.locks.wanted.iter()), |region| {
+        let epoch = self.tenure.epoch;
+        self.read_then(self.unread(self.tenure.locks.wanted.iter()), move |region| {
+            if region.tenure.epoch != epoch {
+                return;
+            }
             (region.tenure.locks.is_reading, region.tenure.locks.has_read) = (false, true);
             region.go_on(Vec::new());
             region.tenure.locks.has_read = false;

@@ -1,4 +1,4 @@
-//! The state of a region that lasts for one tenure. The next tenure replaces all of it, so that no part can outlive its owner's.
+//! The state of a region that lasts for one tenure. A change of the tenure replaces all of it.
 
 use std::collections::BTreeMap;
 

@@ -236,7 +236,7 @@ impl SharedSender {
         }
     }
 
-    /// A request to another node runs on the thread of the links, so its calls and answers pass through no third thread.
+    /// A request to another node runs on the thread of the links, if that takes tasks. Its calls then pass through no third thread.
     ///
     /// All requests to one thread of a host run in the same place, because their frames would otherwise overtake each other.
     fn start_request(self: &Arc<Self>, thread: &Arc<HostThread>) {
