@@ -17,7 +17,11 @@ fn an_awake_entity_reads_its_stored_keys_again_only_if_they_change() {
     with_one_host(kinds::<Item>().with_memory_budget(0), async |world| {
         let reruns = || world.gauge("d", r#"synod_entity_reruns_total{pool="default"}"#);
         set(&world, "one", &[offer("ann", 1)]).await;
-        sleep(Duration::from_secs(5)).await;
+        // The list goes to the disk meanwhile.
+        for _ in 0..10 {
+            sleep(Duration::from_millis(500)).await;
+            set(&world, "one", &[offer("ann", 1)]).await;
+        }
         assert_eq!(reruns(), 0);
         set(&world, "one", &[offer("bob", 1)]).await;
         assert_eq!(reruns(), 1);
