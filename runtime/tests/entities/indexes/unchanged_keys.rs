@@ -14,19 +14,23 @@ use crate::entities::world::NAMES;
 
 #[test]
 fn an_awake_entity_reads_its_stored_keys_again_only_if_they_change() {
-    with_one_host(kinds::<Item>().with_memory_budget(0), async |world| {
+    with_one_host(kinds::<Item>().with_memory_budget(16 << 10), async |world| {
         let reruns = || world.gauge("d", r#"synod_entity_reruns_total{pool="default"}"#);
-        set(&world, "one", &[offer("ann", 1)]).await;
-        // The list goes to the disk meanwhile.
+        // The block with its list is larger than the budget, and the awake entity is smaller.
+        let id = &fill_one_shard(&world, 600).await[300];
+        let offers = items(&world).get(id).offers().await.unwrap();
+        sleep(Duration::from_secs(5)).await;
+        set(&world, id, &offers).await;
+        let before = reruns();
         for _ in 0..10 {
             sleep(Duration::from_millis(500)).await;
-            set(&world, "one", &[offer("ann", 1)]).await;
+            set(&world, id, &offers).await;
         }
-        assert_eq!(reruns(), 0);
-        set(&world, "one", &[offer("bob", 1)]).await;
-        assert_eq!(reruns(), 1);
-        set(&world, "one", &[offer("ann", 1)]).await;
-        assert_eq!(assert_equal_to_scan(&world).await, 1);
+        assert_eq!(reruns(), before);
+        set(&world, id, &[offer("bob", 1)]).await;
+        assert_eq!(reruns(), before + 1);
+        set(&world, id, &offers).await;
+        assert_eq!(assert_equal_to_scan(&world).await, 600);
     });
 }
 
