@@ -21,10 +21,10 @@ const ORDERS: u32 = 900;
 
 /// A counter of all nodes together, and its maximum for a checkout with 64 clients, with one, and with 64 workflows.
 const BOUNDS: [(&str, [f64; 3]); 4] = [
-    ("synod_driver_records_total{protocol=\"raft\"}", [8.3, 22.0, 9.0]),
+    ("synod_driver_records_total{protocol=\"raft\"}", [4.6, 22.0, 9.0]),
     ("synod_log_bytes_total", [4_500.0, 6_500.0, 8_100.0]),
-    ("synod_log_syncs_total", [1.5, 19.0, 1.6]),
-    ("synod_link_frames_sent_total", [11.0, 50.0, 15.0]),
+    ("synod_log_syncs_total", [0.8, 19.0, 1.6]),
+    ("synod_link_frames_sent_total", [6.5, 50.0, 15.0]),
 ];
 
 #[test]

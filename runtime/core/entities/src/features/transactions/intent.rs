@@ -23,7 +23,7 @@ use crate::persistence::rows::keys::{RowSpace, RowSpan};
 /// A transaction, and the number of a link.
 pub(super) type IntentId = (u64, u8);
 
-/// It is stored by position, or by names with a key or a flag. So add fields only at the end, and rename none, also in its parts.
+/// It is stored by position, or by names with a key or a refusal. So add fields only at the end, and rename none, also in its parts.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Intent {
     pub(super) entities: Vec<String>,
@@ -104,8 +104,14 @@ impl Intent {
     }
 
     pub(super) fn store(&self, id: IntentId) -> ShardChange {
-        let is_named = self.key.is_some() || self.is_refused || self.is_unlocked;
-        let value = if is_named { encode_keyed(self) } else { encode_body(self) };
+        let value = match self {
+            Self { key: Some(_), .. } | Self { is_refused: true, .. } => encode_keyed(self),
+            Self { is_unlocked: false, .. } => encode_body(self),
+            // The tuple has the absent flag too. The names would be most of such an intent.
+            Self { entities, turns, caller, key, later, prepared_ms, is_refused, is_unlocked } => {
+                encode_body(&(entities, turns, caller, key, later, prepared_ms, is_refused, is_unlocked))
+            }
+        };
         RowUpdate::Put { key: key_of(id), value }.into()
     }
 
