@@ -29,6 +29,8 @@ mod overload;
 mod process;
 mod public_port;
 mod real_node;
+#[cfg(feature = "sim")]
+mod refusals;
 mod registration;
 #[cfg(feature = "sim")]
 mod routes;

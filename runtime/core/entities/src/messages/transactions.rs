@@ -149,6 +149,8 @@ pub(crate) enum TransactionReply {
     AfterTell(Bytes),
     /// An encoded [`Inclusion`] that the chain lacks. The first link begins a further attempt, so no caller gets it. It needs format level 5.
     Included(Bytes),
+    /// As `Refused`, for an included call. It also has the number of that message, which tells the type of the error. It needs format level 5.
+    IncludedRefused(u8, Bytes, u32),
 }
 
 /// Asks the host of a shard for its intents: all, or those of one transaction. `None` if the node is not the host.
@@ -218,11 +220,13 @@ impl TransactionCall {
 
     /// The same for an included call, whose answer nobody reads unless it is a refusal.
     pub(crate) fn accept_unread(&self, answer: Bytes, bytes_max: usize) -> Result<(), TransactionReply> {
-        if self.is_fallible && is_error(&answer) {
-            self.accept(answer, &mut Vec::new(), bytes_max)
-        } else {
-            Ok(())
+        if !self.is_fallible || !is_error(&answer) {
+            return Ok(());
         }
+        if answer.len() > bytes_max {
+            return Err(self.failure(Cause::TooLarge));
+        }
+        Err(TransactionReply::IncludedRefused(self.position, answer, self.message))
     }
 }
 
@@ -242,12 +246,17 @@ impl TransactionReply {
 
     /// The position of the call that has refused or failed.
     pub(crate) const fn position(&self) -> Option<u8> {
-        if let Self::Refused(position, _) | Self::Failed(position, _) = self { Some(*position) } else { None }
+        match self {
+            Self::Refused(position, _) | Self::IncludedRefused(position, ..) | Self::Failed(position, _) => {
+                Some(*position)
+            }
+            _ => None,
+        }
     }
 
     /// Gives the refusal or failure of an included call the position of the caller's call that has led to it.
     pub(crate) fn for_caller(mut self, included: &IncludedCalls) -> Self {
-        if let Self::Refused(position, _) | Self::Failed(position, _) = &mut self {
+        if let Self::IncludedRefused(position, ..) | Self::Failed(position, _) = &mut self {
             *position = included.origin_of(*position);
         }
         self

@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use synod_actors::actor::{ActorRef, ActorSystem, Interface, RemoteMessage};
+use synod_actors::actor::{ActorRef, ActorSystem, Interface, RemoteMessage, number_of};
 use synod_cluster::ServiceError;
 use synod_cluster::node::Node;
 
@@ -53,7 +53,7 @@ pub trait EntityKind: 'static {
     message = "`{Self}` cannot be hosted by its type",
     note = "write `#[entity(\"kind\")]` on its `impl` block"
 )]
-pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
+pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self> + EntityKind> {
     /// Whether the kind is [open to clients](Kinds::open_to_clients).
     const IS_OPEN: bool = false;
     /// Whether it is [open to the API gateway alone](Kinds::open_to_gateway).
@@ -144,6 +144,9 @@ impl Kinds {
         let mut kinds = kinds.with_indexes(E::KIND, E::declared_indexes());
         if E::declared_collections().iter().any(Option::is_none) {
             kinds.passing_live.push(E::KIND.to_owned());
+        }
+        for (message, conversion) in E::Api::messages().iter().zip(E::Api::REFUSAL_CONVERSIONS) {
+            kinds.refusal_conversions.extend(conversion.map(|it| (number_of(message.id), it)));
         }
         let kinds = if E::IS_STRICT_KIND { kinds.strict(E::KIND) } else { kinds };
         let kinds = if E::IS_OPEN_TO_GATEWAY { kinds.open_to_gateway(E::KIND) } else { kinds };

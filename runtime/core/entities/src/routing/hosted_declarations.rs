@@ -8,6 +8,7 @@ use synod_wire::error::Cause;
 
 use crate::model::kinds::registry::Kinds;
 use crate::model::kinds::unique_definition::UniqueDefinition;
+use crate::model::refusal_conversion::RefusalConversion;
 use crate::routing::pools::Pools;
 
 #[derive(Default)]
@@ -15,6 +16,7 @@ pub(crate) struct HostedDeclarations {
     /// The kind, the name and the source of each index.
     indexes: Mutex<Vec<(String, &'static str, u64)>>,
     unique_values: Mutex<Vec<UniqueDefinition>>,
+    refusal_conversions: Mutex<Vec<(u32, RefusalConversion)>>,
 }
 
 impl HostedDeclarations {
@@ -22,6 +24,7 @@ impl HostedDeclarations {
         pools.add_aliases(kinds.aliases());
         let hosted = pools.feature_or_init(Arc::<Self>::default);
         hosted.unique_values.lock().extend_from_slice(UniqueDefinition::all(&kinds.settings));
+        hosted.refusal_conversions.lock().extend_from_slice(&kinds.refusal_conversions);
         for kind in kinds.names() {
             for index in kinds.indexes(kind) {
                 hosted.indexes.lock().push((kind.to_owned(), index.name, index.source));
@@ -41,6 +44,13 @@ impl HostedDeclarations {
             return Err(Cause::Denied);
         }
         Ok(())
+    }
+
+    /// How the program converts the error of the message with this number.
+    pub(crate) fn refusal_conversion(system: &ActorSystem, message: u32) -> Option<RefusalConversion> {
+        let hosted = Pools::of(system)?.feature::<Self>()?;
+        let conversions = hosted.refusal_conversions.lock();
+        conversions.iter().find(|it| it.0 == message).map(|it| it.1)
     }
 
     pub(crate) fn index_source(system: &ActorSystem, kind: &str, name: &str) -> Option<u64> {

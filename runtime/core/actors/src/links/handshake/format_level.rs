@@ -12,7 +12,7 @@ const LEVELS: [(Capability, &str); 1] = [(
     Capability::FormatLevel5,
     "followers of a collection that are told of a new row below their cursor; \
      workflows that leave no half-done work after a cancel, and keep the winner of a changed race with a borrowed loser; \
-     aborted transactions that report a tell of their methods; methods that include messages for other shards; \
+     aborted transactions that report a tell of their methods; methods that include messages in a transaction; \
      cached values that are checked against their type, which empties the caches of values with named fields",
 )];
 

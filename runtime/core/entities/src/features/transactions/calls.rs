@@ -160,7 +160,7 @@ impl TransactionOptions {
                 {
                     Err(AskError::unknown(cause).into())
                 }
-                Err(error) => Err(error.with_conversion(&conversions)),
+                Err(error) => Err(error.with_conversion(&system, &conversions)),
             };
             result.inspect_err(|error| effect.fail(error.outcome()))
         })

@@ -5,6 +5,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
+use synod_actors::actor::ActorSystem;
 use synod_protocols::Outcome;
 use synod_wire::encode_body;
 use synod_wire::error::{AskError, Cause};
@@ -13,6 +14,7 @@ use synod_wire::json::untyped::json_of;
 use crate::messages::transactions::TransactionReply;
 use crate::model::refusal_conversion::{RefusalConversion, error_in};
 use crate::persistence::side_records::LABEL_RULE;
+use crate::routing::hosted_declarations::HostedDeclarations;
 
 /// Why a transaction has no answers. No entity has changed, unless [`TransactionError::outcome`] is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -32,7 +34,7 @@ pub enum TransactionError {
     /// The transaction was not delivered or not answered. Repeating it with the same idempotency key is safe.
     #[error("{0}")]
     Ask(#[from] AskError),
-    /// The upgrade from 0.4.0 is not finished. A handler has included a message for another shard, or a host of 0.4.0 has just started.
+    /// The upgrade from 0.4.0 is not finished. A handler has included a message, or a host of 0.4.0 has just started.
     #[error("a host cannot run this transaction yet: try again, or finish the upgrade")]
     Unavailable,
     /// Nothing was sent.
@@ -59,6 +61,8 @@ pub enum TransactionError {
 pub struct RefusedMessage {
     position: usize,
     answer: Bytes,
+    /// The number of the message, if a handler has included it.
+    included: Option<u32>,
     conversion: UncomparedConversion,
 }
 
@@ -122,11 +126,24 @@ impl TransactionError {
         refused.conversion.0.and_then(|convert| convert(&refused.answer))
     }
 
-    pub(super) fn with_conversion(mut self, by_position: &[(usize, RefusalConversion)]) -> Self {
+    /// The caller knows the types of its own messages. For an included one, it asks the kinds that its node hosts.
+    pub(super) fn with_conversion(
+        mut self,
+        system: &ActorSystem,
+        by_position: &[(usize, RefusalConversion)],
+    ) -> Self {
         if let Self::Refused(refused) = &mut self {
-            refused.conversion.0 = by_position.iter().find(|it| it.0 == refused.position).map(|it| it.1);
+            refused.conversion.0 = match refused.included {
+                Some(message) => HostedDeclarations::refusal_conversion(system, message),
+                None => by_position.iter().find(|it| it.0 == refused.position).map(|it| it.1),
+            };
         }
         self
+    }
+
+    fn refused(position: u8, answer: Bytes, included: Option<u32>) -> Self {
+        let conversion = UncomparedConversion(None);
+        Self::Refused(RefusedMessage { position: position.into(), answer, included, conversion })
     }
 }
 
@@ -134,9 +151,9 @@ impl TransactionReply {
     pub(crate) fn into_answers(self) -> Result<Vec<Bytes>, TransactionError> {
         Err(match self {
             Self::Done(answers) => return Ok(answers),
-            Self::Refused(position, answer) => {
-                let conversion = UncomparedConversion(None);
-                TransactionError::Refused(RefusedMessage { position: position.into(), answer, conversion })
+            Self::Refused(position, answer) => TransactionError::refused(position, answer, None),
+            Self::IncludedRefused(position, answer, message) => {
+                TransactionError::refused(position, answer, Some(message))
             }
             Self::Failed(position, code) => {
                 TransactionError::Failed { position: position.into(), cause: Cause::from_code(code) }
@@ -160,12 +177,11 @@ impl TransactionReply {
 
 impl fmt::Display for RefusedMessage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "message {} was refused with {}",
-            self.position,
-            json_of(&self.answer).unwrap_or_default()["Err"]
-        )
+        let (position, error) = (self.position, &json_of(&self.answer).unwrap_or_default()["Err"]);
+        match self.included {
+            None => write!(f, "message {position} was refused with {error}"),
+            Some(_) => write!(f, "a message that message {position} has included was refused with {error}"),
+        }
     }
 }
 

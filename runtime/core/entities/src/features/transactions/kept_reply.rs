@@ -36,7 +36,10 @@ impl TransactionKey {
     pub(super) fn keep(self, reply: &TransactionReply) -> Option<(Self, KeptAnswer)> {
         let reply = &reply.clone().plain();
         match reply {
-            TransactionReply::Done(_) | TransactionReply::Refused(..) | TransactionReply::Resolved => {}
+            TransactionReply::Done(_)
+            | TransactionReply::Refused(..)
+            | TransactionReply::IncludedRefused(..)
+            | TransactionReply::Resolved => {}
             TransactionReply::Failed(..)
             | TransactionReply::Conflict
             | TransactionReply::Unavailable

@@ -333,6 +333,9 @@ impl ChainLink {
 
     /// A handler has included other calls than the chain has. The only link of a chain takes them if they are for this shard.
     fn include(&mut self, turn: &mut dyn LinkTurn, inclusion: Inclusion) -> Result<(), LinkObstacle> {
+        if !turn.shard().system.may_write_level_5() {
+            return Err(LinkObstacle::Vote(LinkVote::Refused, TransactionReply::Unavailable));
+        }
         let (position, round_bytes) = (inclusion.by, turn.shard().round_bytes_max);
         let too_large = |turn: &mut dyn LinkTurn, addressed: &str, reason: String| {
             turn.warn(addressed, "a transaction fails", &reason);
@@ -342,9 +345,6 @@ impl ChainLink {
         if !is_only_link || !inclusion.calls.iter().all(|call| is_here(turn, call)) {
             check_bytes(inclusion.size(), round_bytes)
                 .map_err(|it| too_large(turn, &self.claim.entities[0], it))?;
-            if !turn.shard().system.may_write_level_5() {
-                return Err(LinkObstacle::Vote(LinkVote::Refused, TransactionReply::Unavailable));
-            }
             return Err(LinkObstacle::Vote(
                 LinkVote::Stopped,
                 TransactionReply::Included(encode_body(&inclusion)),

@@ -67,9 +67,11 @@ pub(super) fn compare(calls: &[&TransactionCall], kept: &KeptAnswer, kinds: &Kin
 }
 
 /// The first reply with the positions of the retry. `None` if it has other positions than its calls.
-pub(super) fn reordered(reply: TransactionReply, order: &[usize]) -> Option<TransactionReply> {
-    if let TransactionReply::Refused(position, answer) = reply {
-        return Some(TransactionReply::Refused(*order.get(usize::from(position))? as u8, answer));
+pub(super) fn reordered(mut reply: TransactionReply, order: &[usize]) -> Option<TransactionReply> {
+    if let TransactionReply::Refused(position, _) | TransactionReply::IncludedRefused(position, ..) =
+        &mut reply
+    {
+        *position = *order.get(usize::from(*position))? as u8;
     }
     let TransactionReply::Done(answers) = reply else { return Some(reply) };
     Some(TransactionReply::done(order.iter().map(|at| *at as u8).zip(answers).collect()))

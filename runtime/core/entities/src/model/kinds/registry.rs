@@ -21,6 +21,7 @@ use crate::model::kinds::index_definition::{INDEXES_MAX, IndexDefinition};
 use crate::model::kinds::kind_types::{CallTypes, KindTypes};
 use crate::model::kinds::workflow_definition::{KindWorkflows, WorkflowDefinition};
 use crate::model::rebuild::{rebuilt, versions_of};
+use crate::model::refusal_conversion::RefusalConversion;
 use crate::model::settings::{EntitySettings, LiveSettings};
 use crate::model::stored_schema::declared::DeclaredKind;
 use crate::model::turn_failure::Failed;
@@ -114,6 +115,8 @@ pub struct Kinds {
     /// The kinds whose `impl` block may give its `Live` to code that uses undeclared collections.
     pub(crate) passing_live: Vec<String>,
     pub(crate) accepted: AcceptedChanges,
+    /// Each with the number of its message.
+    pub(crate) refusal_conversions: Vec<(u32, RefusalConversion)>,
     keys_kept: Option<Duration>,
     /// Names that are none, or are given twice.
     pub(crate) mistake: Option<String>,
