@@ -1,6 +1,6 @@
 """Counts the wake-ups, system calls and allocations of processes. Unlike times, these counts hardly change with other load on the machine.
 
-System calls and allocations need `perf`, and the right to trace, which root has.
+System calls and allocations need `perf`, `objdump` and the right to trace, which root has.
 """
 
 import os
@@ -13,7 +13,7 @@ from pathlib import Path
 
 SYSTEM_CALLS = "raw_syscalls:sys_enter"
 # The functions through which Rust allocates with mimalloc.
-ALLOCATORS = ["mi_malloc_aligned", "mi_zalloc_aligned"]
+ALLOCATORS = [f"mi_{name}" for name in ("wmalloc_small", "wzalloc_small", "malloc", "zalloc", "malloc_aligned", "zalloc_aligned")]
 
 
 @dataclass
@@ -53,9 +53,17 @@ def counting(pids: list[int], event: str) -> Iterator[Count]:
 def allocation_probes(program: str) -> Iterator[str]:
     """Gives an event for the allocations of a program with mimalloc, and removes its probes afterwards."""
     group = f"synod_bench_{os.getpid()}"
-    probes = [f"--add={group}:{name}={name}" for name in ALLOCATORS]
+    probes = [f"--add={group}:{name}={file_offset(program, name)}" for name in ALLOCATORS]
     subprocess.run(["perf", "probe", "--quiet", "--exec", program, *probes], check=True)
     try:
         yield f"{group}:*"
     finally:
         subprocess.run(["perf", "probe", "--quiet", f"--del={group}:*"], check=True)
+
+
+def file_offset(program: str, function: str) -> str:
+    """Where a function begins. From its name, some versions of perf compute a wrong place in programs that LLD has linked."""
+    listing = subprocess.check_output(["objdump", "--file-offsets", f"--disassemble={function}", program], text=True)
+    found = re.search(rf"<{function}> \(File Offset: (\w+)\):", listing)
+    assert found, f"{program} has no function {function}: it needs mimalloc and its symbols"
+    return found[1]
