@@ -1,29 +1,24 @@
 //! The steps of a shard's owner in a consistent cut. `backup::cut` says why they are enough.
 
 use std::future::ready;
-use std::sync::Arc;
 use std::time::Duration;
 
 use actix::ResponseFuture;
-use synod_cluster::StateMachine;
-use synod_cluster::backup_parts::exports::Exports;
-use synod_cluster::node::{BackupPart, Node};
-use synod_cluster::replicated::{Audience, Execute, LeaderRequest, Proof, pack};
-use synod_protocols::shard::{Ended, OwnerEpoch};
+use synod_cluster::replicated::{LeaderRequest, Proof};
+use synod_protocols::shard::Ended;
 use tokio::time::sleep;
 
+use crate::host::backup_copy::BackupCopy;
 use crate::host::region::{Region, RegionHandler};
-use crate::messages::backup::{CutStep, MarkCut, SALVAGE_SLOTS, TakeCutStep};
-use crate::operations::backup::export::{export, losses};
-use crate::persistence::change::ShardCommand;
-use crate::persistence::salvage::ShardSalvage;
+use crate::host::tenure::confirm_tenure;
+use crate::messages::backup::{CutStep, MarkCut, TakeCutStep};
 
 impl RegionHandler<TakeCutStep> for Region {
     type Result = ResponseFuture<bool>;
 
     fn handle(&mut self, TakeCutStep { id, step }: TakeCutStep) -> Self::Result {
         let is_done = match (step, self.owner.tenure()) {
-            (CutStep::Prepare, Some(tenure)) => return self.prepare(tenure),
+            (CutStep::Prepare, Some(tenure)) => return self.backup_copy().prepare(tenure),
             (CutStep::Hold { lease_ms }, Some(_)) => {
                 self.release_after(id, lease_ms);
                 self.tenure.outbox.holds.insert(id)
@@ -38,20 +33,20 @@ impl RegionHandler<TakeCutStep> for Region {
             (CutStep::Freeze { slot }, Some(tenure))
                 if self.tenure.backlog.pauses.iter().any(|it| it.0 == id) =>
             {
-                let is_frozen = self.freeze(id, slot);
+                let is_frozen = self.backup_copy().freeze(id, slot);
                 self.release(id);
                 if is_frozen {
-                    return self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Round));
+                    return confirm_tenure(&self.journal, tenure, LeaderRequest::ReadIndex(Proof::Round));
                 }
                 false
             }
             (CutStep::Freeze { slot }, Some(_)) => {
-                self.tenure.outbox.holds.contains(&id) && self.freeze(id, slot)
+                self.tenure.outbox.holds.contains(&id) && self.backup_copy().freeze(id, slot)
             }
             (CutStep::Release, tenure) => match tenure.filter(|_| self.tenure.outbox.holds.contains(&id)) {
                 Some(tenure) => {
                     self.release(id);
-                    return self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Round));
+                    return confirm_tenure(&self.journal, tenure, LeaderRequest::ReadIndex(Proof::Round));
                 }
                 None => {
                     self.release(id);
@@ -83,7 +78,7 @@ impl RegionHandler<MarkCut> for Region {
             Some(id) => return Box::pin(ready(self.tenure.outbox.holds.contains(&id).then_some(applied))),
             None => {}
         }
-        let has_lasted = self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Round));
+        let has_lasted = confirm_tenure(&self.journal, tenure, LeaderRequest::ReadIndex(Proof::Round));
         Box::pin(async move { has_lasted.await.then_some(applied) })
     }
 }
@@ -108,33 +103,8 @@ impl Region {
         }
     }
 
-    /// Reminders are due by the log's time, which the journal learns from entries. A round of no tenure has no other effect.
-    ///
-    /// In a closed cluster it follows the last round, so that the copy has all that the shard will ever acknowledge.
-    fn prepare(&self, tenure: OwnerEpoch) -> ResponseFuture<bool> {
-        if self.journal.inspect(|journal| journal.wake()).is_none()
-            && !self.host.system.is_closed_for_writes()
-        {
-            return Box::pin(ready(true));
-        }
-        let command = ShardCommand::Write { tenure: 0, round: 0, changes: Vec::new() };
-        let payload = pack(&command).expect("numbers can be encoded");
-        self.confirm(tenure, LeaderRequest::Execute(Execute { session: None, payload, is_shedding: false }))
-    }
-
-    fn freeze(&self, id: u64, slot: u64) -> bool {
-        let Some(exports) = Node::around(&self.host.system).and_then(|node| node.service::<Exports>()) else {
-            return false;
-        };
-        let salvage = (slot >= SALVAGE_SLOTS).then(Arc::<ShardSalvage>::default);
-        if let Some(salvage) = salvage.clone() {
-            let shard = self.host.placements.pool.label(&format!("shard {}", self.settings.shard));
-            let list = BackupPart::new("", losses(salvage, shard));
-            exports.insert(id, slot.saturating_add(SALVAGE_SLOTS), vec![list]);
-        }
-        let data = export(&self.journal, self.host.pages.clone(), salvage);
-        exports.insert(id, slot, vec![BackupPart::new("", data)]);
-        true
+    fn backup_copy(&self) -> BackupCopy<'_> {
+        BackupCopy { host: &self.host, journal: &self.journal, shard: self.settings.shard }
     }
 
     fn release_after(&self, id: u64, lease_ms: u64) {
@@ -150,14 +120,5 @@ impl Region {
         if self.tenure.outbox.holds.remove(&id) {
             self.go_on(Vec::new());
         }
-    }
-
-    /// Whether the group answers a request that only its leader can, and the tenure lasts afterwards.
-    pub(crate) fn confirm(&self, tenure: OwnerEpoch, request: LeaderRequest) -> ResponseFuture<bool> {
-        let journal = self.journal.clone();
-        Box::pin(async move {
-            journal.replica().answer(Audience::Members, request).await.is_ok()
-                && journal.inspect(|journal| journal.succession().tenure()) == tenure
-        })
     }
 }

@@ -3,6 +3,7 @@
 mod arrived_bundle;
 mod arrived_sends;
 pub(crate) mod backlog;
+mod backup_copy;
 mod backup_hold;
 pub(crate) mod delivery;
 mod features;
@@ -25,6 +26,7 @@ mod region_parts;
 pub(crate) mod region_spawner;
 pub(crate) mod reminder_delivery;
 mod reminder_scan;
+mod reminder_timing;
 pub(crate) mod reply_batch;
 pub(crate) mod resident_entities;
 pub(crate) mod rounds;

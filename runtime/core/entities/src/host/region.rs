@@ -241,7 +241,7 @@ impl Region {
         self.follow_wall_clock();
         self.scan_reminders();
         self.announce_next_timer();
-        self.report_overdue_reminder();
+        self.reminder_timing().report_overdue();
         self.admission().forget_delayed_senders();
         self.publish_metrics();
         self.report_unreadable_sends();

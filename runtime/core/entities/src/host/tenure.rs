@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use actix::ResponseFuture;
 use synod_actors::entity_name::EntityName;
-use synod_cluster::replicated::Replicated;
+use synod_cluster::replicated::{Audience, LeaderRequest, Replicated};
 use synod_protocols::shard::OwnerEpoch;
 
 use crate::features::feeds::owned_feeds::OwnedFeeds;
@@ -60,4 +61,17 @@ impl Tenure {
     pub(super) fn token(&self) -> u64 {
         self.epoch.map_or(0, |epoch| epoch.0)
     }
+}
+
+/// Whether the group answers a request that only its leader can, and the tenure lasts afterwards.
+pub(super) fn confirm_tenure(
+    journal: &Replicated<Journal>,
+    tenure: OwnerEpoch,
+    request: LeaderRequest,
+) -> ResponseFuture<bool> {
+    let journal = journal.clone();
+    Box::pin(async move {
+        journal.replica().answer(Audience::Members, request).await.is_ok()
+            && journal.inspect(|journal| journal.succession().tenure()) == tenure
+    })
 }

@@ -13,6 +13,7 @@ use crate::features::shard_turn::{
     WorkCheck, WorkFailure,
 };
 use crate::host::region::Region;
+use crate::host::tenure::confirm_tenure;
 use crate::host::write_pacing::WriteShape;
 use crate::messages::idempotency::KeyedReply;
 use crate::model::kinds::registry::EntityWork;
@@ -46,7 +47,7 @@ impl ShardTurn for Region {
 
     fn is_current(&self) -> ResponseFuture<bool> {
         match self.owner.tenure() {
-            Some(tenure) => self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Either)),
+            Some(tenure) => confirm_tenure(&self.journal, tenure, LeaderRequest::ReadIndex(Proof::Either)),
             None => Box::pin(ready(false)),
         }
     }
