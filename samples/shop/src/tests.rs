@@ -3,6 +3,7 @@
 mod costs;
 mod one_shard;
 mod paths;
+mod refusals;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;

@@ -29,8 +29,6 @@ mod overload;
 mod process;
 mod public_port;
 mod real_node;
-#[cfg(feature = "sim")]
-mod refusals;
 mod registration;
 #[cfg(feature = "sim")]
 mod routes;

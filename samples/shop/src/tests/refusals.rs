@@ -1,19 +1,21 @@
 //! The response of a route whose transaction is refused.
+//!
+//! The conversion needs a package that depends on `synod-app`, so the tests of that crate cannot show it.
 
-use synod::sim::SimCluster;
 use synod_app::SimClient;
 use synod_app::actix_web::http::StatusCode;
 use synod_app::prelude::*;
+use synod_app::synod::sim::SimCluster;
 
 /// The three errors have the same encoding.
 #[derive(Debug, Serialize, Deserialize, Wire)]
-struct Closed(u64);
+pub(crate) struct Closed(u64);
 
 #[derive(Debug, Serialize, Deserialize, Wire)]
-struct Lacks(u64);
+pub(crate) struct Lacks(u64);
 
 #[derive(Debug, Serialize, Deserialize, Wire)]
-struct Unconverted(u64);
+pub(crate) struct Unconverted(u64);
 
 impl From<Closed> for HttpError {
     fn from(Closed(day): Closed) -> Self {
@@ -38,16 +40,16 @@ impl Wallet {
         self.cents = cents;
     }
 
-    pub fn withdraw(wallet: &mut Live<Self>, cents: u64) -> Result<(), Lacks> {
+    pub(crate) fn withdraw(wallet: &mut Live<Self>, cents: u64) -> Result<(), Lacks> {
         wallet.persist(wallet.cents.checked_sub(cents).ok_or(Lacks(cents))?);
         Ok(())
     }
 
-    pub fn borrow(wallet: &mut Live<Self>) -> Result<(), Unconverted> {
+    pub(crate) fn borrow(wallet: &mut Live<Self>) -> Result<(), Unconverted> {
         Err(Unconverted(wallet.cents))
     }
 
-    pub fn settle(wallet: &mut Live<Self>, way: String, payer: String) -> Result<(), Closed> {
+    pub(crate) fn settle(wallet: &mut Live<Self>, way: String, payer: String) -> Result<(), Closed> {
         match way.as_str() {
             "cash" => wallet.include(Self::at(payer).withdraw(5)),
             "loan" => wallet.include(Self::at(payer).borrow()),
