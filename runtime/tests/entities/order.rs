@@ -172,6 +172,26 @@ fn each_message_keeps_its_order_also_if_it_persists_nothing() {
 }
 
 #[test]
+fn calls_that_wait_for_room_keep_their_order() {
+    const CALLS: u32 = 12_000;
+    run_with(kinds(), 8 << 20, 1, |world| async move {
+        let run = Run { world, is_over: Rc::default(), breaches: Rc::default() };
+        let (tape, mut asks) = (run.tape("writer", "crowded", 0), Vec::new());
+        for number in 0..CALLS {
+            // The first calls overfill the queue, and the later ones come while it gets room again.
+            if number > CALLS * 3 / 4 && number % 100 == 0 {
+                sleep(Duration::from_millis(1)).await;
+            }
+            let (tape, step) = (tape.clone(), Step::Add(Note { writer: 0, number }));
+            asks.push(actix::spawn(async move { tape.ask(step).deadline(TIMEOUT).await }));
+        }
+        for (count, answer) in (1..).zip(join_all(asks).await) {
+            assert_eq!(answer.unwrap(), Ok((count, true)));
+        }
+    });
+}
+
+#[test]
 #[ignore = "slow"]
 fn a_send_that_fails_for_long_takes_effect_once_when_it_can() {
     run_with(kinds(), 8 << 20, 1, |world| async move {

@@ -32,6 +32,7 @@ use super::mailbox::queue::Mailbox;
 use super::mailbox::window_accounts::WindowUpdate;
 use super::open_tells::OpenTells;
 use super::registry::{ActorWatcher, Registry};
+use super::sending::room_waiters::RoomWaiters;
 use super::settings::Settings;
 use super::shutdown_state::ShutdownState;
 use super::terminated::{Reason, Terminated};
@@ -85,6 +86,7 @@ pub struct Core {
     /// The tells that each of the two routers has not finished.
     pub(crate) entity_tells: OpenTells,
     pub(crate) transient_tells: OpenTells,
+    pub(crate) room_waiters: RoomWaiters,
     /// Set if this node exports traces.
     pub(crate) trace_sampler: OnceLock<TraceSampler>,
     /// What the embedding program wants its actors to find. Not kept alive by them: it holds this system in its turn.
@@ -124,6 +126,7 @@ impl Core {
             transient_router: EntityRouterSlot::new(),
             entity_tells: OpenTells::default(),
             transient_tells: OpenTells::default(),
+            room_waiters: RoomWaiters::default(),
             trace_sampler: OnceLock::new(),
             attached: OnceLock::new(),
         }

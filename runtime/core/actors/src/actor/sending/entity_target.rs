@@ -17,9 +17,9 @@ use crate::actor::core::Core;
 use crate::actor::entity_router::{EntityEnvelope, EntityReplySender, EntityRouter, TRANSIENT, number_of};
 use crate::actor::open_tells::TellCompletion;
 use crate::actor::remote_message::{ErasedMessage, RemoteMessage, RemoteValue};
-use crate::overload::PossibleEffect;
+use crate::overload::{PossibleEffect, RequestMark};
 
-/// How long a sender waits before it looks for room again.
+/// How long the first waiter for an entity waits before it looks for room again.
 const PAUSE: Duration = Duration::from_millis(5);
 /// A shard that makes progress extends the wait of a tell for room by up to this time. Otherwise its senders could pile up for ever.
 const ROOM_TIMEOUT: Duration = Duration::from_secs(60);
@@ -122,7 +122,7 @@ impl EntityTarget {
     pub(crate) fn tell_now(&self, message: &dyn ErasedMessage) -> Result<(), AskError> {
         let limit = self.core()?.settings.limits.ask_timeout;
         let (envelope, _) = self.open_tell(message, limit)?;
-        self.router()?.accept(envelope).map_err(|_| AskError::not_executed(Cause::MailboxFull))
+        self.offer(envelope)?.map_or(Ok(()), |_refused| Err(AskError::not_executed(Cause::MailboxFull)))
     }
 
     fn open_tell(
@@ -137,17 +137,40 @@ impl EntityTarget {
         Ok((EntityEnvelope { tell: Some(tell), ..envelope }, completion))
     }
 
-    async fn submit(&self, mut envelope: EntityEnvelope) -> Result<(), AskError> {
-        let latest = envelope.until.checked_add(ROOM_TIMEOUT).unwrap_or(envelope.until);
-        while let Err(refused) = self.router()?.accept(envelope) {
+    /// Gives an envelope to the router. If there is no room, it waits behind the earlier calls to this entity.
+    pub async fn submit(&self, envelope: EntityEnvelope) -> Result<(), AskError> {
+        match self.offer(envelope)? {
+            Some(refused) => Box::pin(self.wait_for_room(refused)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Gives the envelope back if there is no room, or if earlier calls wait for some.
+    fn offer(&self, envelope: EntityEnvelope) -> Result<Option<EntityEnvelope>, AskError> {
+        if self.core()?.room_waiters.has(&self.name) {
+            // It may still run, so no other call of its request may be refused.
+            RequestMark::count_call();
+            return Ok(Some(envelope));
+        }
+        Ok(self.router()?.accept(envelope).err())
+    }
+
+    async fn wait_for_room(&self, mut envelope: EntityEnvelope) -> Result<(), AskError> {
+        let core = self.core()?;
+        let may_be_extended = envelope.answer.is_none() && !self.name.starts_with(TRANSIENT);
+        let latest =
+            envelope.until.checked_add(ROOM_TIMEOUT).filter(|_| may_be_extended).unwrap_or(envelope.until);
+        let place = core.room_waiters.join(self.name.clone());
+        while place.reach_front(latest).await {
+            let Err(refused) = self.router()?.accept(envelope) else { return Ok(()) };
             if Instant::now() >= refused.until.min(latest) {
-                self.core()?.outcomes.entities.count_call(Some(Cause::MailboxFull));
-                return Err(AskError::not_executed(Cause::MailboxFull));
+                break;
             }
             envelope = refused;
             sleep(PAUSE).await;
         }
-        Ok(())
+        core.outcomes.entities.count_call(Some(Cause::MailboxFull));
+        Err(AskError::not_executed(Cause::MailboxFull))
     }
 
     fn router(&self) -> Result<Arc<dyn EntityRouter>, AskError> {
