@@ -32,7 +32,7 @@ use super::mailbox::queue::Mailbox;
 use super::mailbox::window_accounts::WindowUpdate;
 use super::open_tells::OpenTells;
 use super::registry::{ActorWatcher, Registry};
-use super::sending::room_waiters::RoomWaiters;
+use super::room_waiters::RoomWaiters;
 use super::settings::Settings;
 use super::shutdown_state::ShutdownState;
 use super::terminated::{Reason, Terminated};

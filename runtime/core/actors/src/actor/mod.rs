@@ -34,6 +34,7 @@ mod registry;
 mod remote_message;
 pub mod request_schemas;
 mod restarts;
+mod room_waiters;
 mod sending;
 mod settings;
 pub mod share_counter;

@@ -345,7 +345,7 @@ impl EntityRouter for Pools {
         call: &EntityEnvelope,
     ) -> Option<BoxFuture<'static, Result<Bytes, AskError>>> {
         let call = call.copy();
-        Some(Box::pin(async move { ruled_calls::ask(&self, rules, call).await }))
+        Some(Box::pin(async move { ruled_calls::ask(&*self, &self.system, rules, call).await }))
     }
 
     fn accept(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {

@@ -7,6 +7,5 @@ pub(crate) mod local_ask;
 pub(crate) mod outgoing;
 pub(crate) mod remote_request;
 pub(crate) mod remote_send;
-pub(crate) mod room_waiters;
 pub(crate) mod route;
 pub(crate) mod window_charge;
