@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import switches
-from patches import ROOT, Mutant, MutantError, is_package
+from patches import PROGRAMS, ROOT, Mutant, MutantError, is_package
 
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 
@@ -54,7 +54,8 @@ class Build:
         self.cargo("check", "--workspace", "--lib")
 
     def binary(self, target: str) -> Binary:
-        selection = ["--package", target, "--lib"] if is_package(target) else ["--workspace", "--test", target]
+        unit = "--bins" if target in PROGRAMS else "--lib"
+        selection = ["--package", target, unit] if is_package(target) else ["--workspace", "--test", target]
         output = self.cargo("test", "--no-run", f"--profile={self.profile}", "--message-format=json-render-diagnostics", *selection)
         units = [it for it in map(json.loads, output.splitlines()) if it.get("executable") and it["profile"]["test"]]
         if len(units) != 1:

@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+# The packages whose unit tests are in a program, and not in a library.
+PROGRAMS = ("shop",)
 FOLDERS = ("protocols/tests/mutants", "runtime/tests/mutants")
 GROUP_SIZE_MIN = 30
 
@@ -78,8 +80,8 @@ def sort_key(mutant: Mutant) -> tuple[Path, bool, bool, str, str]:
 
 
 def is_package(target: str) -> bool:
-    """A package's name stands for the unit tests of its library. Other targets are integration tests."""
-    return target.startswith("synod")
+    """A package's name stands for its unit tests. Other targets are integration tests."""
+    return target.startswith("synod") or target in PROGRAMS
 
 
 def group(mutants: list[Mutant], number: int) -> list[Mutant]:
