@@ -1,10 +1,12 @@
 //! Protection of callers and of what they call: circuit breaker, retry budget, bulkhead and rate limit.
 //!
-//! Each is a value that takes the time as an argument and never allocates. None of them waits, locks or makes a call.
+//! Each is a value that takes the time as an argument. None of them waits, locks or makes a call.
 
 mod breaker;
 mod budget;
 mod bulkhead;
+#[doc(hidden)]
+pub mod permits;
 mod rate_limiter;
 mod window;
 

@@ -24,6 +24,24 @@ impl RateLimiter {
         Self { interval, tolerance: interval.saturating_mul(burst.saturating_sub(1)), due: Timestamp(0) }
     }
 
+    /// The same limiter after a whole burst at this time.
+    #[must_use]
+    pub fn used_up_at(self, time: Timestamp) -> Self {
+        Self { due: time.after(self.tolerance).after(self.interval), ..self }
+    }
+
+    /// The time from which a call is admitted.
+    #[must_use]
+    pub fn next_admission(&self) -> Timestamp {
+        Timestamp(self.due.0.saturating_sub(Timestamp(0).after(self.tolerance).0))
+    }
+
+    /// The time from which the whole burst is available.
+    #[must_use]
+    pub const fn idle_from(&self) -> Timestamp {
+        self.due
+    }
+
     /// Counts a call. A refused call is not counted.
     ///
     /// # Errors
