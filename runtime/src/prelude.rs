@@ -25,6 +25,7 @@ pub use crate::services::entities::{CallError, RetryPolicy, StepError, Workflow,
 pub use crate::services::entities::{ClusterEntities, EntityCall, EntityWorkflows, NodeEntities};
 pub use crate::services::entities::{EntitiesOf, Entity, EntityKind, EntityOptions, Kinds, Live, Receive};
 pub use crate::services::kv::Kv;
+pub use crate::services::limits::{Limit, LimitError};
 pub use crate::services::members::Cluster;
 
 // A replicated state machine.

@@ -18,6 +18,7 @@ pub mod file_backing;
 pub mod groups;
 pub mod hosting;
 pub mod kv;
+pub mod limits;
 pub mod locks;
 pub mod members;
 pub mod monitors;

@@ -7,6 +7,7 @@ pub mod caches;
 pub mod entities;
 pub mod groups;
 pub mod kv;
+pub mod limits;
 pub mod locks;
 pub mod members;
 pub mod names;

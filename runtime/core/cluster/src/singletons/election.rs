@@ -22,14 +22,14 @@ const RECLAIM_DELAY: Duration = Duration::from_secs(1);
 const BACKOFF: Backoff = Backoff::between(RECLAIM_DELAY, Duration::from_secs(120));
 
 /// How an instance ended.
-pub(super) enum InstanceEnd {
+pub(crate) enum InstanceEnd {
     Orderly,
     Failed,
 }
 
 /// Completes when the instance on this node is to end, because the node shuts down or gets fenced.
 #[boxed]
-pub(super) async fn until_resigning(holder: &Leaseholder) {
+pub(crate) async fn until_resigning(holder: &Leaseholder) {
     let Some(share) = Node::around(&holder.system).and_then(|node| node.service::<Share>()) else { return };
     tokio::select! {
         biased;
@@ -39,7 +39,7 @@ pub(super) async fn until_resigning(holder: &Leaseholder) {
 }
 
 /// Calls `run` each time this node becomes the owner, until the node shuts down. `run` returns once its instance has ended.
-pub(super) async fn campaign(
+pub(crate) async fn campaign(
     holder: &Arc<Leaseholder>,
     health: &SingletonHealth,
     mut run: impl AsyncFnMut(&Ownership) -> InstanceEnd,

@@ -19,7 +19,7 @@ const FAILING_TIME: Duration = Duration::from_secs(20);
 const FAILURES_KEPT: Duration = Duration::from_secs(60);
 
 /// The health of one singleton or job.
-pub(super) struct SingletonHealth {
+pub(crate) struct SingletonHealth {
     /// `job` or `singleton`.
     noun: &'static str,
     pub(super) name: String,
@@ -47,7 +47,7 @@ struct FailureStreak {
 
 impl SingletonHealth {
     /// Takes the name on this node.
-    pub(super) fn register(node: &Node, noun: &'static str, name: &str) -> Result<Arc<Self>, ServiceError> {
+    pub(crate) fn register(node: &Node, noun: &'static str, name: &str) -> Result<Arc<Self>, ServiceError> {
         let meters = SingletonMeters::of(node, name);
         let health = Arc::new(Self { noun, name: name.to_owned(), meters, state: Mutex::default() });
         if WorkMonitor::of(node).watch("singletons", name, health.clone()) {

@@ -3,9 +3,9 @@
 mod candidate;
 #[cfg(feature = "cron")]
 mod cron;
-mod election;
+pub(crate) mod election;
 mod failures;
-mod health;
+pub(crate) mod health;
 mod instance;
 mod schedule;
 mod scheduler;

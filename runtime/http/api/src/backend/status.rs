@@ -148,6 +148,7 @@ pub fn redact_statuses(services: &mut BTreeMap<String, serde_json::Value>) {
         "calls",
         "config",
         "jobs",
+        "limits",
         "projections",
         "queues",
         "registers",
@@ -155,6 +156,7 @@ pub fn redact_statuses(services: &mut BTreeMap<String, serde_json::Value>) {
         "set_aside",
         "stores",
         "waived_changes",
+        "workflows",
     ] {
         services.remove(service);
     }

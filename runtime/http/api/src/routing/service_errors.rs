@@ -13,6 +13,7 @@ use synod::services::caches::CacheError;
 use synod::services::entities::{
     JobError, LiveReadError, ParseOffsetError, PlacementError, TransactionError, UniqueError,
 };
+use synod::services::limits::LimitError;
 use synod::services::locks::LockError;
 use synod::services::members::DepartureError;
 use synod::services::names::NameError;
@@ -131,6 +132,18 @@ impl From<SendError> for HttpError {
 impl From<ReceiveError> for HttpError {
     fn from(error: ReceiveError) -> Self {
         unavailable(error)
+    }
+}
+
+impl From<LimitError> for HttpError {
+    fn from(error: LimitError) -> Self {
+        match error {
+            LimitError::Busy(_) => {
+                Self::new(StatusCode::TOO_MANY_REQUESTS, error).with_outcome(Outcome::NotExecuted)
+            }
+            LimitError::Stopped => unavailable(error).with_outcome(Outcome::NotExecuted),
+            _ => internal(error),
+        }
     }
 }
 
