@@ -1,6 +1,6 @@
-//! The notes of `synod status` on jobs and histories.
+//! The notes of `synod status` on jobs, histories and outside calls.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -12,8 +12,16 @@ pub(crate) fn notes_of_nodes(services: Vec<&BTreeMap<String, Value>>) -> Vec<Str
         all.push(note.to_owned());
     } else {
         all.extend(services.iter().filter_map(|it| it.get("jobs")).flat_map(notes));
+        all.extend(call_notes(&services));
     }
     all
+}
+
+/// The failures and long waits that the program expects.
+fn call_notes(services: &[&BTreeMap<String, Value>]) -> BTreeSet<String> {
+    let statuses = services.iter().flat_map(|it| [it.get("workflows"), it.get("limits")]).flatten();
+    let notes = statuses.filter_map(|status| status["notes"].as_array()).flatten();
+    notes.filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
 /// The count shows a rollout in which some hosts keep no history.

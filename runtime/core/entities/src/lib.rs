@@ -58,6 +58,7 @@ pub use features::transactions::error::{RefusedMessage, TransactionError};
 pub use features::transactions::typed::Transactable;
 pub use features::unique_values::handle::{Unique, UniqueError};
 pub use features::workflows::handle::{RawWorkflow, WorkflowStatus};
+pub use features::workflows::limited_calls::LimitedCalls;
 pub use features::workflows::typed::{WorkflowCall, WorkflowHandle, WorkflowSignal};
 pub use limits::quarantine::list::{SetAsideState, SetAsideWork};
 pub use messages::admin::FailedSend;

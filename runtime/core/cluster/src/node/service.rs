@@ -38,7 +38,7 @@ pub trait Service: Any + Send + Sync {
         Box::pin(ready(()))
     }
 
-    /// Delivers the messages that the program has left with it. The program's actors have stopped, and the node still hosts its shards.
+    /// Finishes the messages and calls that the program has left with it. The program's actors have stopped, and the node still hosts its shards.
     #[doc(hidden)]
     fn deliver_accepted(&self) -> BoxFuture<'_, ()> {
         Box::pin(ready(()))

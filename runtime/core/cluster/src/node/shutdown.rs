@@ -18,7 +18,7 @@ impl Node {
     /// 1. Services close their ports. The program's actors refuse messages of other nodes, as not executed.
     /// 2. These actors finish their queued messages and open answers.
     /// 3. They stop, children first. Maps, entities and links still work, so `stopping` can save.
-    ///    Then the node refuses further tells to entities, and delivers the open ones.
+    ///    Then the node refuses further tells to entities, and delivers the open ones. The running calls of workflows end.
     /// 4. The node hands leadership over, makes the log durable, gives the directory back and closes the links.
     ///    A node with a directory first waits for peers that are in an earlier phase.
     ///
@@ -55,6 +55,7 @@ impl Node {
         self.system().finish_accepted_work(work_grace).await;
         let services = self.services();
         let _late = timeout(actor_grace, join_all(services.iter().map(|it| it.deliver_accepted()))).await;
+        self.system().release_stopping_peers();
         if self.drivers().is_some() {
             // Their actors and tells may need this node's vote.
             let limit = work_grace.left().max(actor_grace);

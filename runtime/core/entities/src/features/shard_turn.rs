@@ -75,7 +75,7 @@ pub(crate) trait ShardTurn {
         check: WorkCheck<'_>,
     ) -> Result<(Bytes, Changed), WorkFailure>;
 
-    /// Gives the last round with these changes.
+    /// Gives the last round with these changes. Without any, gives the last round that changed the entity.
     fn stage_work(&mut self, entity: &str, changed: Changed) -> u64;
 
     /// Lets the entity handle a wrapped message, and replies. For a read of an HTTP request it stores nothing, and does not call `wrap`.

@@ -13,12 +13,11 @@ use synod_telemetry::{
 use synod_wire::error::Cause;
 
 use crate::host::host_load::HostLoad;
-use crate::host::workflow_gauges::WorkflowGauges;
+use crate::host::workflow_gauges::{WorkflowGauges, WorkflowShare};
 use crate::model::kinds::registry::Kinds;
 use crate::model::turn_failure::Unhandled;
 use crate::naming::pool::PoolName;
 use crate::persistence::outbox::Outbox;
-use crate::persistence::table::counts::SideCounts;
 
 /// The label for all kinds that the host lacks. No kind can have this name.
 const UNKNOWN_KIND: &str = "(unknown)";
@@ -106,7 +105,7 @@ pub(crate) struct RegionMetrics {
     failing_sends: i64,
     late_reminders: i64,
     locks: i64,
-    side: SideCounts,
+    side: WorkflowShare,
     /// The number of the outbox's last message at each of the last ticks, the oldest first.
     last_numbers: [u64; LATE_TICKS],
 }
@@ -223,7 +222,7 @@ impl HostMetrics {
 impl RegionMetrics {
     pub(crate) fn new(host: Arc<HostMetrics>) -> Self {
         let seconds = vec![DurationCounts::default(); host.kinds.len()];
-        let side = SideCounts::default();
+        let side = WorkflowShare::default();
         Self {
             handled: 0,
             complaints: 0,
@@ -255,9 +254,9 @@ impl RegionMetrics {
         self.host.locks.inc_by(locks as i64 - std::mem::replace(&mut self.locks, locks as i64));
     }
 
-    /// `counts` is `None` unless the region owns its shard.
-    pub(crate) fn publish_workflows(&mut self, counts: Option<SideCounts>) {
-        self.host.workflows.replace(&mut self.side, counts.unwrap_or_default());
+    /// `share` is `None` unless the region owns its shard.
+    pub(crate) fn publish_workflows(&mut self, share: Option<WorkflowShare>) {
+        self.host.workflows.replace(&mut self.side, share.unwrap_or_default());
     }
 
     /// Call it once a tick. `outbox` is `None` unless the region owns its shard.

@@ -27,6 +27,7 @@ use crate::host::region_parts::{BundleState, OwnerProgress};
 use crate::host::ruled_turn::RuledTurn;
 use crate::host::tenure::Tenure;
 use crate::host::unread_errors::UnreadErrors;
+use crate::host::workflow_gauges::WorkflowShare;
 use crate::host::write_pacing::{WriteAdmission, WritePacing};
 use crate::limits::memory_budget::{AwakeBytes, MemoryBudget};
 use crate::limits::quarantine::state::WorkQuarantine;
@@ -265,7 +266,8 @@ impl Region {
         let Self { metrics, journal, owner, tenure: Tenure { outbox, .. }, .. } = self;
         let failing = outbox.sender.queues().map(|queue| queue.retrying_count()).sum();
         journal.inspect(|journal| metrics.publish(owner.tenure().map(|_| journal.outbox()), failing));
-        metrics.publish_workflows(owner.tenure().map(|_| journal.inspect(|it| it.table().counts().side())));
+        metrics
+            .publish_workflows(owner.tenure().map(|_| journal.inspect(|it| WorkflowShare::of(it.table()))));
     }
 
     fn report_unreadable_sends(&self) {

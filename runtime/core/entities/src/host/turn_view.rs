@@ -125,6 +125,11 @@ impl ShardTurn for Region {
     }
 
     fn stage_work(&mut self, entity: &str, changed: Changed) -> u64 {
+        if changed.actions.is_empty() && changed.state.is_empty() {
+            // A round without changes is never closed.
+            self.tenure.rows.release(entity.as_bytes());
+            return self.tenure.residents.find(entity, self.work_time()).map_or(0, |it| it.changed);
+        }
         self.gather_turn(entity, changed.actions, changed.state)
     }
 

@@ -302,7 +302,8 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
                 ExecutionNeed::Change(step) => self.change(step, &env),
                 ExecutionNeed::Nothing
                     if self.execution.task.as_ref().is_some_and(|task| task.is_woken()) => {}
-                ExecutionNeed::Nothing => break,
+                // No attempt runs here.
+                ExecutionNeed::Nothing | ExecutionNeed::Progress => break,
             }
         }
         if let Some(task) = &self.execution.task {

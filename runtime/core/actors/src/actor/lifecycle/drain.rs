@@ -86,6 +86,7 @@ impl ActorSystem {
         let stop = |system: Self| {
             Box::pin(async move {
                 system.finish_accepted_work(Grace::begin(grace)).await;
+                system.release_stopping_peers();
                 system.close(grace).await;
             })
         };
@@ -111,7 +112,12 @@ impl ActorSystem {
         let _late = timeout(grace.period, until_finished(&[&core.transient_tells])).await;
         self.stop_program_actors(grace).await;
         deliver_tells(core, grace).await;
-        core.shutdown.needs_peers.store(false, Relaxed);
+    }
+
+    /// Lets the peers that stop at the same time go on, because this node has finished its work.
+    #[doc(hidden)]
+    pub fn release_stopping_peers(&self) {
+        self.core.shutdown.needs_peers.store(false, Relaxed);
     }
 
     /// Gives the program's actors time to finish their work, and then to stop.

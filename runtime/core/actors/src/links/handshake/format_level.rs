@@ -12,6 +12,7 @@ const LEVELS: [(Capability, &str); 1] = [(
     Capability::FormatLevel5,
     "followers of a collection that are told of a new row below their cursor; \
      workflows that leave no half-done work after a cancel, and keep the winner of a changed race with a borrowed loser; \
+     calls that wait for a permit, and that a cancel ends also after a failover; \
      aborted transactions that report a tell of their methods; methods that include messages in a transaction; \
      cached values that are checked against their type, which empties the caches of values with named fields",
 )];

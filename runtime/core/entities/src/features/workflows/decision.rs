@@ -30,6 +30,8 @@ pub(crate) enum StepDecision {
     DropSignal(String),
     /// The signal may have a later version of a state.
     KeepSignal,
+    /// Store that the call waits for a permit, so that a cancel ends it on any host.
+    Queue,
     /// Begin the step, or its next attempt.
     Begin(StepStart),
 }
@@ -73,7 +75,7 @@ pub(crate) fn decide(
         }
         (
             StepPhase::Idle | StepPhase::Uncommitted(_) | StepPhase::Allowed,
-            StepState::Open | StepState::Waiting(_) | StepState::Due(_),
+            StepState::Open | StepState::Queued | StepState::Waiting(_) | StepState::Due(_),
         ) => {}
     }
     let is_in_time = |at: u64| cancel.is_none_or(|cancel| at < cancel && !step.follows_cancel);
@@ -86,6 +88,14 @@ pub(crate) fn decide(
             return StepDecision::PauseAfterCancel(error);
         }
         return StepDecision::Store(Err(error));
+    }
+    let is_unattempted = step.is_first_attempt && record.state == StepState::Open && record.failure.is_none();
+    if step.phase == StepPhase::Allowed
+        && step.permit.waits_long()
+        && is_unattempted
+        && matches!(step.action, StepAction::Call)
+    {
+        return StepDecision::Queue;
     }
     if matches!(record.state, StepState::Waiting(_)) || step.phase == StepPhase::Allowed {
         return StepDecision::Nothing;
@@ -138,7 +148,7 @@ fn cancellable(
 ) -> Option<Outcome> {
     let record = history.record_of(name);
     let may_have_begun = if history.run.is_observed {
-        record.trail.has_effect && !step.is_first_attempt
+        record.trail.has_effect && !step.is_first_attempt && record.state != StepState::Queued
     } else {
         step.reached_at < cancel.min(steps.doubtful_before)
     };

@@ -35,7 +35,7 @@ pub(crate) fn dry_run(kinds: &Kinds, name: WorkflowName, mut history: WorkflowHi
             // Its asks, children and timers are among them.
             ExecutionNeed::Write => execution.changes.clear(),
             ExecutionNeed::Nothing if execution.task.as_ref().is_some_and(|task| task.is_woken()) => {}
-            ExecutionNeed::Nothing | ExecutionNeed::Change(_) => break,
+            ExecutionNeed::Nothing | ExecutionNeed::Change(_) | ExecutionNeed::Progress => break,
         }
     }
     execution.history.paused.take().map_or(Ok(()), Err)

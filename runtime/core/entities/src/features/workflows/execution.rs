@@ -25,7 +25,7 @@ use crate::model::workflow_steps::history::{
 };
 use crate::model::workflow_steps::name::WorkflowName;
 use crate::model::workflow_steps::options::RetryPolicy;
-use crate::model::workflow_steps::pending::{CancelMode, PendingSteps, TaskScope};
+use crate::model::workflow_steps::pending::{CancelMode, ParkedCall, PendingSteps, TaskScope};
 use crate::model::workflow_steps::resources::KindResources;
 use crate::model::workflow_steps::step_record::{StepChange, StepResult, StepState};
 use crate::model::workflow_steps::wakers::{ReadyWorkflows, WakeFlag};
@@ -80,6 +80,10 @@ pub(crate) struct Execution {
     is_counted: bool,
     /// Its place in the share of the caller that started it.
     pub(super) share: Option<ShareCharge>,
+    /// The calls with which it was parked, for its next function.
+    pub(super) parked_calls: Vec<ParkedCall>,
+    /// Keeps the shard with this host until the history is committed beyond this position, where it has the outcome of a call.
+    call_token: Option<(u64, Arc<()>)>,
 }
 
 impl ExecutionEnv<'_> {
@@ -121,6 +125,8 @@ impl Execution {
             idle_ticks: 0,
             is_counted: false,
             share: None,
+            parked_calls: Vec::new(),
+            call_token: None,
             notes: Vec::new(),
         }
     }
@@ -134,7 +140,9 @@ impl Execution {
     pub(crate) fn settle(&mut self, is_settled: impl Fn(u64) -> bool) {
         while let Some((_, position)) = self.rounds.pop_front_if(|(round, _)| is_settled(*round)) {
             self.committed = Some(position);
+            self.call_token.take_if(|(before, _)| position > *before);
         }
+        self.task.iter().for_each(|task| task.scope.steps.borrow_mut().progress.settle(&is_settled));
     }
 
     /// The last round that changed it, unless that is committed.
@@ -145,6 +153,7 @@ impl Execution {
     /// Puts the workflow to rest if its function has only waited since the last call.
     pub(crate) fn tick(&mut self) {
         self.idle_ticks += 1;
+        self.task.iter().for_each(WorkflowTask::tick_permits);
         if self.idle_ticks > 1
             && self.task.as_ref().is_some_and(|task| !self.is_runnable || task.only_waits())
         {
@@ -152,6 +161,18 @@ impl Execution {
             self.stop();
             self.task = stays;
         }
+    }
+
+    /// The calls that wait for permits, if the workflow can be parked. Then drop the execution.
+    pub(super) fn take_parked_calls(&mut self) -> Option<Box<[ParkedCall]>> {
+        let is_committed = self.rounds.is_empty() && self.changes.is_empty() && self.notes.is_empty();
+        // Without observations, a replay would not know which calls have not begun.
+        let task = self
+            .task
+            .as_mut()
+            .filter(|_| is_committed && self.is_runnable && self.history.run.is_observed)?;
+        let may_go = task.waits_for_permits() && !task.stays(&self.history, self.idle_ticks);
+        may_go.then(|| task.scope.steps.borrow_mut().park())
     }
 
     /// Stores the result of a step, and removes its timer.
@@ -187,10 +208,13 @@ impl Execution {
     }
 
     /// Lets a step wait for the execution again. Gives its policy, if the function awaits it.
-    pub(super) fn withdraw(&self, step: &str) -> Option<RetryPolicy> {
+    pub(super) fn withdraw(&mut self, step: &str) -> Option<RetryPolicy> {
         let mut steps = self.task.as_ref()?.scope.steps.borrow_mut();
         let pending = steps.by_name.get_mut(step)?;
         pending.withdraw();
+        if let Some(token) = pending.call_token.take() {
+            self.call_token = Some((self.history.length, token));
+        }
         Some(pending.policy.retry)
     }
 
@@ -302,8 +326,11 @@ impl Execution {
         let WorkflowHistory { workflow, input, .. } = &self.history;
         let definition = env.workflows.definitions.lookup(workflow.as_str());
         let definition = definition.ok_or_else(|| format!("this program has no workflow {workflow:?}"))?;
+        let mut steps = PendingSteps::of(&self.history, doubtful_before);
+        steps.inherit(std::mem::take(&mut self.parked_calls));
         let scope = Rc::new(TaskScope {
             name: self.name.clone(),
+            workflow: definition.id,
             settings: env.settings.clone(),
             node: env.node.clone(),
             retry: env.workflows.options.retry,
@@ -314,7 +341,7 @@ impl Execution {
             removed: self.history.is_strict().then_some(definition.removed),
             resources: env.resources.clone(),
             wake_flag: WakeFlag::new(self.name.clone(), env.ready.clone()),
-            steps: PendingSteps::of(&self.history, doubtful_before).into(),
+            steps: steps.into(),
         });
         let future = self.history.input_refusals().during(|| (definition.begin)(scope.clone(), input));
         let future = future.map_err(|error| format!("this program cannot read its arguments: {error}"))?;
@@ -349,6 +376,7 @@ impl Execution {
 
     pub(super) fn stop(&mut self) {
         self.task = None;
+        self.parked_calls.clear();
         if std::mem::take(&mut self.is_runnable) {
             self.change(SideRecord::Runnable, EntityAction::Delete);
         }

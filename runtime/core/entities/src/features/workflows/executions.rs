@@ -1,32 +1,31 @@
 //! The workflows that a region has in memory during one tenure, and the callers that wait for their results.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Weak};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::task::Waker;
 
 use parking_lot::Mutex;
 use synod_actors::actor::ActorSystem;
 use synod_cluster::node::Node;
-use synod_protocols::vec_map::VecMap;
 use synod_telemetry::{Counter, CounterFamily};
 use tokio::sync::oneshot;
 
 use crate::features::workflows::execution::Execution;
+use crate::features::workflows::parking::ParkedWorkflows;
+use crate::features::workflows::service::WorkflowService;
 use crate::model::kinds::registry::Kinds;
 use crate::model::workflow_steps::history::WorkflowEnd;
 use crate::model::workflow_steps::name::WorkflowName;
-use crate::model::workflow_steps::resources::{FailingSteps, KindResources};
+use crate::model::workflow_steps::resources::KindResources;
 use crate::model::workflow_steps::wakers::ReadyWorkflows;
 
 /// What the workflows of all shards of one pool on a node share.
 pub(crate) struct WorkflowHost {
     pub(super) system: ActorSystem,
     pub(super) kinds: Kinds,
-    by_kind: VecMap<String, Arc<KindResources>>,
+    service: Arc<WorkflowService>,
     /// For a kind that the program does not have, and whose workflows therefore pause.
     other_kinds: Arc<KindResources>,
-    /// The [`ReadyWorkflows::call_token`] of each shard.
-    call_tokens: Mutex<VecMap<u32, Weak<()>>>,
 }
 
 impl WorkflowHost {
@@ -37,20 +36,20 @@ impl WorkflowHost {
                 if kinds.settings.is_trial_copy() { 0 } else { kinds.workflows(kind).options.calls_max };
             (kind.to_owned(), KindResources::new(permits, failures))
         };
-        let all: Vec<_> = kinds.names().map(resources).collect();
-        node.add_service(Arc::new(FailingSteps(all.clone())));
-        let (system, by_kind) = (node.system().clone(), all.into_iter().collect());
+        let by_kind = kinds.names().map(resources).collect();
+        let service = Arc::new(WorkflowService { by_kind, call_tokens: Mutex::default() });
+        node.add_service(service.clone());
         let other_kinds = KindResources::new(0, Counter::default());
-        Arc::new(Self { system, kinds, by_kind, other_kinds, call_tokens: Mutex::default() })
+        Arc::new(Self { system: node.system().clone(), kinds, service, other_kinds })
     }
 
     /// Whether another host of this shard would have to repeat an outside call.
     pub(crate) fn has_running_calls(&self, shard: u32) -> bool {
-        self.call_tokens.lock().get(&shard).is_some_and(|token| token.strong_count() > 1)
+        self.service.has_running_calls(shard)
     }
 
     pub(super) fn resources(&self, kind: &str) -> &Arc<KindResources> {
-        self.by_kind.lookup(kind).unwrap_or(&self.other_kinds)
+        self.service.by_kind.lookup(kind).unwrap_or(&self.other_kinds)
     }
 }
 
@@ -59,7 +58,10 @@ pub(crate) struct Executions {
     pub(super) host: Arc<WorkflowHost>,
     /// Those that run, or have changes that are not committed. All others are only in the journal.
     pub(super) by_name: BTreeMap<WorkflowName, Box<Execution>>,
+    pub(super) parked: ParkedWorkflows,
     pub(super) ready: Arc<ReadyWorkflows>,
+    /// Those that ran when the tenure began, and are not replayed yet. They take turns with the ready ones, which need not wait for all.
+    pub(super) unreplayed: VecDeque<WorkflowName>,
     /// Those to advance when a round is committed.
     pub(super) unsettled: BTreeSet<(u64, WorkflowName)>,
     /// Those that wait for a record on the disk.
@@ -77,7 +79,12 @@ pub(crate) struct Executions {
 impl Executions {
     pub(crate) fn of_shard(host: Arc<WorkflowHost>, shard: u32) -> Self {
         let executions = Self::new(host);
-        executions.host.call_tokens.lock().insert(shard, Arc::downgrade(&executions.ready.call_token));
+        executions
+            .host
+            .service
+            .call_tokens
+            .lock()
+            .insert(shard, Arc::downgrade(&executions.ready.call_token));
         executions
     }
 
@@ -86,7 +93,9 @@ impl Executions {
         Self {
             host,
             by_name,
+            parked: ParkedWorkflows::default(),
             ready,
+            unreplayed: VecDeque::new(),
             unsettled,
             unread,
             locked,
@@ -111,7 +120,8 @@ impl Executions {
     pub(super) fn reset(&mut self, runnable: Vec<WorkflowName>) {
         *self =
             Self { ready: self.ready.clone(), is_reading: self.is_reading, ..Self::new(self.host.clone()) };
-        *self.ready.names.lock() = runnable.into();
+        self.ready.names.lock().clear();
+        self.unreplayed = runnable.into();
     }
 
     /// Has a workflow advanced. The region does that before it returns to its mailbox, so nothing is woken.
@@ -140,6 +150,7 @@ impl Executions {
     /// Drops the workflows of an entity that this round erases.
     pub(crate) fn erase(&mut self, entity: &str, round: u64) {
         self.by_name.retain(|name, _| name.entity() != entity);
+        self.parked.erase(entity);
         self.erased.push((entity.to_owned(), round));
     }
 

@@ -522,7 +522,9 @@ fn has_unpolled_result(history: &WorkflowHistory, steps: &PendingSteps) -> bool 
 fn may_repeat(action: &StepAction, earlier: &StepRecord) -> bool {
     let is_alike = match earlier.state {
         StepState::Done(..) => true,
-        StepState::Open | StepState::Waiting(_) | StepState::Due(_) => matches!(action, StepAction::Call),
+        StepState::Open | StepState::Queued | StepState::Waiting(_) | StepState::Due(_) => {
+            matches!(action, StepAction::Call)
+        }
         StepState::Asked => matches!(action, StepAction::Ask(_) | StepAction::DelayedAsk),
         StepState::Child { .. } => matches!(action, StepAction::Child(_)),
         StepState::Refused(_) => false,

@@ -14,6 +14,7 @@ use crate::features::shard_turn::{Changed, EntityReadiness, ShardTurn, WorkFailu
 use crate::features::workflows::execution::{Execution, ExecutionEnv, VALUE_BYTES_MAX};
 use crate::features::workflows::executions::{Executions, WorkflowHost};
 use crate::features::workflows::stepping::ExecutionNeed;
+use crate::features::workflows::task::WorkflowTask;
 use crate::limits::quarantine::work::{PAUSE_REASON, UserWork};
 use crate::limits::time_slice::has_time_for_workflows;
 use crate::model::kinds::registry::EntityWork;
@@ -64,7 +65,7 @@ impl Executions {
                 self.ready.waker.wake();
                 break;
             }
-            let Some(name) = self.ready.names.lock().pop_front() else { break };
+            let Some(name) = self.next_ready(advanced) else { break };
             self.advance_workflow(turn, &name);
             advanced += 1;
         }
@@ -72,7 +73,13 @@ impl Executions {
     }
 
     pub(crate) fn has_ready(&self) -> bool {
-        !self.ready.names.lock().is_empty()
+        !self.ready.names.lock().is_empty() || !self.unreplayed.is_empty()
+    }
+
+    fn next_ready(&mut self, advanced: usize) -> Option<WorkflowName> {
+        let mut ready = self.ready.names.lock();
+        let is_turn_of_replay = ready.is_empty() || advanced % 4 == 3;
+        is_turn_of_replay.then(|| self.unreplayed.pop_front()).flatten().or_else(|| ready.pop_front())
     }
 
     /// Has the workflows advanced whose entities are no longer locked.
@@ -83,19 +90,20 @@ impl Executions {
         free.into_iter().for_each(|name| self.queue(name));
     }
 
-    /// Drops the functions that only wait. Says whether it looked at any.
+    /// Drops the functions that only wait, and parks those that wait for permits. Says whether it looked at any.
     pub(crate) fn tick(&mut self, turn: &mut dyn ShardTurn) -> bool {
         self.forget_gone_waiters();
         if turn.tenure().is_none() || self.by_name.is_empty() {
             return false;
         }
         let mut executions = std::mem::take(&mut self.by_name);
-        for execution in executions.values_mut() {
+        executions.retain(|_, execution| {
             if turn.has_room() {
                 execution.tick();
                 self.write_execution(turn, execution);
             }
-        }
+            !self.parked.park(execution)
+        });
         self.by_name = executions;
         true
     }
@@ -140,24 +148,28 @@ impl Executions {
     fn advance_workflow(&mut self, turn: &mut dyn ShardTurn, name: &WorkflowName) {
         let is_known = self.by_name.contains_key(name) || self.paused.contains(name);
         if self.is_erased(name) || (!is_known && !is_marked_runnable(turn, name)) {
-            return;
+            return self.parked.forget(name);
         }
         match self.take_execution(turn, name) {
             Ok(Some(mut execution)) => {
                 if self.paused.remove(name) {
                     execution.resume_if_unreadable();
                 }
+                self.parked.unpark(&mut execution);
                 self.run_execution(turn, &mut execution);
-                if !self.is_erased(name) {
+                if !self.is_erased(name) && !self.parked.park(&mut execution) {
                     self.put(execution);
                 }
             }
-            Ok(None) => {}
+            Ok(None) => self.parked.forget(name),
             Err(Unhandled::Paged) => self.unread.push(name.clone()),
-            Err(Unhandled::Refused(refusal)) => tracing::error!(
-                node = %self.host.system.name(), entity = name.entity(), id = name.id(), cause = %refusal.cause(),
-                "a workflow cannot be read, and waits for the shard's next host: upgrade or restart this node"
-            ),
+            Err(Unhandled::Refused(refusal)) => {
+                self.parked.forget(name);
+                tracing::error!(
+                    node = %self.host.system.name(), entity = name.entity(), id = name.id(), cause = %refusal.cause(),
+                    "a workflow cannot be read, and waits for the shard's next host: upgrade or restart this node"
+                );
+            }
         }
     }
 
@@ -185,6 +197,19 @@ impl Executions {
                     Err(TurnRefusal::SetAside) => return self.set_aside(turn, execution),
                     Err(refusal) => execution
                         .pause(format!("step {step:?}: its entity cannot wake up: {}", refusal.cause())),
+                },
+                ExecutionNeed::Progress => match self.prepare_entity(turn, &execution.name) {
+                    Ok(true) => {
+                        if self.update_progress(turn, execution).is_break() {
+                            return self.unread.push(execution.name.clone());
+                        }
+                    }
+                    // The attempt's timeout has to wake the workflow meanwhile.
+                    Ok(false) => return execution.task.iter().for_each(WorkflowTask::rest),
+                    Err(TurnRefusal::SetAside) => return self.set_aside(turn, execution),
+                    Err(refusal) => {
+                        execution.pause(format!("its entity cannot wake up: {}", refusal.cause()))
+                    }
                 },
                 ExecutionNeed::Nothing => return,
             }

@@ -49,7 +49,11 @@ impl Execution {
             }
             _ if record.trail.is_dropped => return Ok(WorkflowReply::TooLate),
             StepState::Waiting(_) => history.bytes > options.bytes_max,
-            StepState::Open | StepState::Asked | StepState::Refused(_) | StepState::Child { .. } => {
+            StepState::Open
+            | StepState::Queued
+            | StepState::Asked
+            | StepState::Refused(_)
+            | StepState::Child { .. } => {
                 history.signals as usize >= EARLY_SIGNALS_MAX.min(options.steps_max.div_ceil(2))
                     || history.bytes + value.len() > options.bytes_max / 2
             }
@@ -131,6 +135,7 @@ impl WorkflowHistory {
 fn is_running(step: &StepRecord, execution: &Execution) -> bool {
     let goes_on = match step.state {
         StepState::Open
+        | StepState::Queued
         | StepState::Asked
         | StepState::Waiting(_)
         | StepState::Due(_)

@@ -62,7 +62,7 @@ impl Executions {
             turn.warn(name.entity(), OVER_SHARE, advice);
             return Ok(Err(WorkflowReply::OverShare));
         }
-        if self.by_name.len() >= most {
+        if self.by_name.len() >= most || !self.parked.has_room_for(name) {
             return Err(Cause::MailboxFull.into());
         }
         let mut execution = Box::new(start(turn, name, history, env)?);
@@ -80,7 +80,7 @@ impl Executions {
             let resources = self.host.resources(kind);
             let calls_max = self.host.kinds.workflows(kind).options.calls_max;
             let is_half_used =
-                self.by_name.len() >= most / 2 || resources.calls.available_permits() <= calls_max / 2;
+                self.by_name.len() >= most / 2 || resources.calls.held() >= calls_max.div_ceil(2);
             is_half_used && resources.running.0.lock().of(share.caller) >= RUNNING_SHARE
         };
         if self.host.kinds.names().any(is_above) {

@@ -16,9 +16,10 @@ use crate::messages::transactions::TRANSACT_STEP;
 use crate::messages::workflows::StepAsk;
 use crate::model::entity::millis;
 use crate::model::workflow_steps::error::{CallError, StepError};
+use crate::model::workflow_steps::failures::FailedAttempt;
 use crate::model::workflow_steps::history::{HistoryEntry, WorkflowEnd};
 use crate::model::workflow_steps::pending::{ChangeFn, StepAction, StepPhase, StepTimer, WorkflowStart};
-use crate::model::workflow_steps::step_record::{StepChange, StepResult};
+use crate::model::workflow_steps::step_record::{StepChange, StepResult, StepState};
 use crate::persistence::annotations::trace_of_sends;
 use crate::persistence::change::EntityAction;
 use crate::persistence::outbox::OutboxMessage;
@@ -33,6 +34,8 @@ pub(crate) enum ExecutionNeed {
     Write,
     /// Call [`Execution::take_change`] for this step once the entity is awake, and otherwise [`Execution::postpone`].
     Change(String),
+    /// Run the next update of an attempt's progress, once the entity is awake.
+    Progress,
     /// Nothing, until the workflow is in the queue of ready ones, gets a request, or has a round committed.
     Nothing,
 }
@@ -98,7 +101,15 @@ impl Execution {
         let (CallError { reason, is_permanent }, is_last) =
             (error, before >= policy.attempts.saturating_sub(1));
         let attempt = before.saturating_add(1);
-        env.resources.count_failure(&self.name, &step, attempt, &reason, env.now_ms);
+        let failed = FailedAttempt {
+            name: &self.name,
+            workflow: &self.history.workflow,
+            step: &step,
+            number: attempt,
+            reason: &reason,
+            notice: policy.notice,
+        };
+        env.resources.failures.add(&failed, env.now_ms);
         self.step_span(&step).iter().for_each(|span| span.record_failed_attempt(attempt, &reason));
         if is_permanent || (is_last && !policy.pauses) {
             self.step_span(&step).iter().for_each(TraceSpan::record_failure);
@@ -149,6 +160,8 @@ impl Execution {
             self.finish(result, env);
         } else if let Some(step) = task.next_step(self.committed) {
             return self.consider(step, OtherSteps::MayRun, env);
+        } else if task.scope.steps.borrow_mut().progress.has_next() {
+            return Some(ExecutionNeed::Progress);
         } else if !task.held.is_empty() {
             return (!task.release_held()).then_some(ExecutionNeed::Nothing);
         } else if task.offer_early(&self.history) {
@@ -158,6 +171,7 @@ impl Execution {
         } else if let Some(step) = task.awaited_loser() {
             self.pause(format!("{PROGRAM_CHANGED} it waits for step {step:?}, which lost a race: deploy one that keeps the race for old runs"));
         } else {
+            task.scope.steps.borrow_mut().inherited.clear();
             return Some(ExecutionNeed::Nothing);
         }
         None
@@ -271,12 +285,15 @@ impl Execution {
             StepDecision::PauseAfterCancel(error) => self.pause_after_cancel(name, error, env),
             StepDecision::Fail(error, outcome) => self.fail(name, error, outcome, env),
             StepDecision::DropSignal(reason) => self.drop_signal(name, reason),
+            StepDecision::Queue if env.may_write_level_5 => self.queue_call(name)?,
+            StepDecision::Queue => {}
             StepDecision::KeepSignal => self.pause_for_signal(name),
             StepDecision::Begin(StepStart::Change | StepStart::Call) if self.task.as_mut()?.hold(&name) => {}
             // The host may postpone a change, and would then keep the notes that are due.
             StepDecision::Begin(StepStart::Change) if !self.changes.is_empty() => self.postpone(name),
             StepDecision::Begin(StepStart::Change) => return Some(ExecutionNeed::Change(name)),
             StepDecision::Begin(StepStart::Ask(message)) => self.ask(name, message),
+            StepDecision::Begin(StepStart::Call) if self.dequeue_call(&name)? => {}
             StepDecision::Begin(StepStart::Call) => self.allow_call(name)?,
             StepDecision::Begin(StepStart::Timer(timer)) => self.set_timer(name, timer, env),
             StepDecision::Begin(StepStart::Child(start)) => self.start_child(name, start),
@@ -377,6 +394,29 @@ impl Execution {
         let trace = self.step_span(&step).and_then(|span| trace_of_sends(1, span.context()));
         self.changes.extend(trace);
         self.record(HistoryEntry::Step(step, StepChange::Asked));
+    }
+
+    fn queue_call(&mut self, name: String) -> Option<()> {
+        self.task.as_ref()?.scope.steps.borrow_mut().by_name.get_mut(&name)?.is_queued = true;
+        self.record(HistoryEntry::Step(name, StepChange::Queued));
+        Some(())
+    }
+
+    /// Says whether it has stored that a queued call has its permit.
+    fn dequeue_call(&mut self, name: &str) -> Option<bool> {
+        if *self.history.state_of(name) != StepState::Queued {
+            return Some(false);
+        }
+        let mut steps = self.task.as_ref()?.scope.steps.borrow_mut();
+        let step = steps.by_name.get_mut(name)?;
+        let is_granted = step.permit.is_granted();
+        step.is_first_attempt = true;
+        step.is_queued = !is_granted;
+        drop(steps);
+        if is_granted {
+            self.record(HistoryEntry::Step(name.to_owned(), StepChange::Dequeued));
+        }
+        Some(is_granted)
     }
 
     /// Lets a call begin once everything before it is committed. Another owner then reaches the same call.

@@ -15,7 +15,7 @@ use tokio::task::unconstrained;
 use crate::features::workflows::replay::Replay;
 use crate::model::kinds::workflow_definition::WorkflowFuture;
 use crate::model::workflow_steps::history::WorkflowHistory;
-use crate::model::workflow_steps::pending::{CallPermit, PendingStep, PollState, SharedScope, StepPhase};
+use crate::model::workflow_steps::pending::{PendingStep, PollState, SharedScope, StepPhase};
 use crate::model::workflow_steps::step_record::{ReplayRank, StepResult, StepState};
 
 /// How often a function that wakes itself is polled before others get their turn.
@@ -235,15 +235,24 @@ impl WorkflowTask {
 
     /// Whether the function waits for entries of the history and for no call, so that it can be dropped.
     pub(super) fn only_waits(&self) -> bool {
-        let steps = self.scope.steps.borrow();
-        let is_undecided =
-            !steps.changed.is_empty() || !self.agenda.is_empty() || !self.replay.unrecorded.is_empty();
-        let phases = || steps.by_name.values().map(|step| &step.phase);
-        !self.scope.wake_flag.is_queued.load(Ordering::SeqCst)
-            && !is_undecided
-            && self.held.is_empty()
-            && phases().any(|phase| *phase == StepPhase::Idle)
-            && phases().all(|phase| matches!(phase, StepPhase::Idle | StepPhase::Offered(_)))
+        self.waits_only_in(|step| step.phase == StepPhase::Idle)
+    }
+
+    /// Whether a call waits long for a permit and no other runs, so that the workflow can be parked.
+    pub(super) fn waits_for_permits(&self) -> bool {
+        self.waits_only_in(|step| step.phase == StepPhase::Allowed && step.permit.waits_long())
+    }
+
+    /// Call it once a second. Has the execution decide about the calls whose wait has become long.
+    pub(super) fn tick_permits(&self) {
+        let steps = &mut *self.scope.steps.borrow_mut();
+        let long =
+            steps.by_name.iter_mut().filter_map(|(name, step)| step.permit.tick().then(|| name.clone()));
+        let count = steps.changed.len();
+        steps.changed.extend(long);
+        if steps.changed.len() > count {
+            self.scope.wake_flag.wake_by_ref();
+        }
     }
 
     /// Whether a function that has waited for so many ticks stays in memory. Otherwise a loop would replay all its rounds in each.
@@ -258,6 +267,19 @@ impl WorkflowTask {
             self.cached = self.scope.resources.cache.clone().try_acquire_many_owned(bytes).ok();
         }
         self.cached.is_some()
+    }
+
+    /// Whether the function has a step that waits in this way, and its other steps wait for the history.
+    fn waits_only_in(&self, waits: fn(&PendingStep) -> bool) -> bool {
+        let steps = self.scope.steps.borrow();
+        let is_undecided =
+            !steps.changed.is_empty() || !self.agenda.is_empty() || !self.replay.unrecorded.is_empty();
+        let is_passive = |step: &PendingStep| matches!(step.phase, StepPhase::Idle | StepPhase::Offered(_));
+        !self.scope.wake_flag.is_queued.load(Ordering::SeqCst)
+            && !is_undecided
+            && self.held.is_empty()
+            && steps.by_name.values().all(|step| is_passive(step) || waits(step))
+            && steps.by_name.values().any(waits)
     }
 
     fn delays_replay(&self) -> bool {
@@ -307,7 +329,8 @@ impl WorkflowTask {
         for name in steps.woken.drain(..) {
             let step = steps.by_name.get_mut(&name).filter(|step| step.polling == PollState::Woken);
             let Some(step) = step else { continue };
-            (step.polling, step.permit) = (PollState::Stalled, CallPermit::default());
+            step.polling = PollState::Stalled;
+            step.permit.stall();
             if history.run.is_observed && matches!(step.phase, StepPhase::Offered(_)) {
                 step.withdraw();
             }

@@ -91,11 +91,11 @@ async fn enter(
         return AwaitedStep::enter(scope, name, StepAction::Ask(request), policy);
     };
     let step = AwaitedStep::enter(scope, name, StepAction::DelayedAsk, policy);
-    let Some(waker) = poll_fn(|context| step.poll_permit(context)).await else { return step };
+    let Some(waker) = poll_fn(|context| step.poll_permit(context, None)).await else { return step };
     for wait in waits {
         let mut waiting = wait(system.clone());
         let polled = poll_fn(|context| {
-            ready!(step.poll_attempt(context));
+            ready!(step.poll_attempt(context, &waker));
             waiting.poll_unpin(&mut Context::from_waker(&waker))
         });
         polled.await;

@@ -6,19 +6,21 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
-use futures_util::FutureExt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use synod_cluster::limits::LimitError;
+use synod_cluster::node::Node;
 use synod_telemetry::TraceContext;
 use synod_wire::scope::{DecodeGuard, DecodeRefusals};
 use synod_wire::{Rewriter, StructFinder, check_decoded, decode, decode_any_json};
 
 use crate::model::stored_schema::declared::upgraded;
+use crate::model::workflow_steps::call_permit::{KeyedLimit, PermitRequest};
 use crate::model::workflow_steps::error::{CallError, StepError};
 use crate::model::workflow_steps::pending::{
-    CallPermit, Observation, PendingStep, PollState, SharedScope, StepAction, StepPhase, StepPolicy,
-    StepTrace,
+    Observation, PendingStep, PollState, SharedScope, StepAction, StepPhase, StepPolicy, StepTrace, TaskScope,
 };
+use crate::model::workflow_steps::progress::{AttemptState, RunningAttempt};
 use crate::model::workflow_steps::step_record::StepResult;
 use crate::model::workflow_steps::wakers::CallWaker;
 use crate::persistence::side_records::{LABEL_RULE, is_label};
@@ -27,6 +29,14 @@ use crate::persistence::side_records::{LABEL_RULE, is_label};
 pub(crate) struct AwaitedStep<'a> {
     scope: &'a SharedScope,
     pub(crate) name: String,
+}
+
+enum PermitPoll {
+    Begin(Waker),
+    HasResult,
+    /// The execution has to decide about the step again.
+    Changed,
+    Refused(LimitError),
 }
 
 impl<'a> AwaitedStep<'a> {
@@ -55,7 +65,10 @@ impl<'a> AwaitedStep<'a> {
                 is_first_attempt: steps.unattempted.remove(&name),
                 phase: StepPhase::Idle,
                 polling: PollState::Polled,
-                permit: CallPermit::default(),
+                permit: steps.inherited.remove(&name).unwrap_or_default(),
+                is_queued: false,
+                attempt: None,
+                call_token: None,
                 waker: None,
                 is_in_stream: false,
                 trace: TraceContext::current().map(|parent| Box::new(StepTrace::Entered(parent))),
@@ -110,42 +123,72 @@ impl<'a> AwaitedStep<'a> {
         }
     }
 
-    /// Ready once an attempt may begin, with the waker for it. `None` once the step has a result.
-    pub(crate) fn poll_permit(&self, context: &Context<'_>) -> Poll<Option<Waker>> {
-        self.poll(context, |step| {
-            if matches!(step.phase, StepPhase::Offered(_)) {
-                return Poll::Ready(None);
-            }
-            if step.phase != StepPhase::Allowed {
-                return Poll::Pending;
-            }
-            let waker =
-                Arc::new(CallWaker { step: self.name.clone(), task: self.scope.wake_flag.clone() }).into();
-            let acquire = || self.scope.resources.calls.clone().acquire_owned().boxed_local();
-            let queued = step.permit.queued.get_or_insert_with(acquire);
-            let held = ready!(queued.poll_unpin(&mut Context::from_waker(&waker))).ok();
-            (step.permit, step.phase) = (CallPermit { queued: None, held }, StepPhase::Running);
-            Poll::Ready(Some(waker))
-        })
+    /// Asks for the limit's permit of a new call, so that the gate answers while the earlier results are committed.
+    pub(crate) fn request_early(&self, limit: &KeyedLimit) {
+        let steps = &mut *self.scope.steps.borrow_mut();
+        if let Some(step) = steps.by_name.get_mut(&self.name).filter(|_| !steps.is_replaying) {
+            let request = self.request(step, Some(limit));
+            step.permit.request_early(&request);
+        }
     }
 
-    /// Call it before each poll of an attempt. Gives `false` once a cancel has interrupted it.
+    /// Ready once an attempt may begin, with the waker for it. `None` once the step has a result.
+    pub(crate) fn poll_permit(
+        &self,
+        context: &Context<'_>,
+        limit: Option<&KeyedLimit>,
+    ) -> Poll<Option<Waker>> {
+        match ready!(self.poll(context, |step| self.poll_allowed(step, limit))) {
+            PermitPoll::Begin(waker) => return Poll::Ready(Some(waker)),
+            PermitPoll::HasResult => return Poll::Ready(None),
+            PermitPoll::Changed => self.scope.steps.borrow_mut().changed.push(self.name.clone()),
+            PermitPoll::Refused(LimitError::Stopped) => {}
+            PermitPoll::Refused(error) => {
+                self.scope.steps.borrow_mut().fault.get_or_insert(format!("step {:?}: {error}", self.name));
+            }
+        }
+        Poll::Pending
+    }
+
+    /// An attempt begins. Its progress counts until the step leaves this phase.
+    pub(super) fn begin_attempt(&self) -> Arc<AttemptState> {
+        let attempt = RunningAttempt::begin();
+        let state = attempt.state();
+        if let Some(step) = self.scope.steps.borrow_mut().by_name.get_mut(&self.name) {
+            step.attempt = Some(attempt);
+        }
+        state
+    }
+
+    /// Call it before each poll of an attempt, with the attempt's waker. Gives `false` once a cancel has interrupted it.
     ///
-    /// One that had stalled goes on even without a permit, because it may have its result.
-    pub(crate) fn poll_attempt(&self, context: &Context<'_>) -> Poll<bool> {
+    /// One that had stalled goes on even above `calls_max`, because it may have its result.
+    pub(crate) fn poll_attempt(&self, context: &Context<'_>, waker: &Waker) -> Poll<bool> {
         self.poll(context, |step| {
             let is_running = step.phase == StepPhase::Running;
-            if is_running && step.permit.held.is_none() {
-                step.permit.held = self.scope.resources.calls.clone().try_acquire_owned().ok();
+            if is_running {
+                let TaskScope { name, workflow, resources, .. } = &**self.scope;
+                ready!(
+                    step.permit.poll_resume(waker, || resources.calls.force(workflow, name.placement_key()))
+                );
             }
             Poll::Ready(is_running)
         })
     }
 
+    /// The attempt has ended by itself, so its limit has room at once.
+    pub(crate) fn finish_attempt(&self) {
+        if let Some(step) = self.scope.steps.borrow_mut().by_name.get_mut(&self.name) {
+            step.permit.finish();
+        }
+    }
+
     pub(crate) fn attempted(&self, result: Result<Bytes, CallError>) {
         let mut steps = self.scope.steps.borrow_mut();
         if let Some(step) = steps.by_name.get_mut(&self.name) {
-            (step.phase, step.permit) = (StepPhase::Attempted(result), CallPermit::default());
+            step.withdraw();
+            step.phase = StepPhase::Attempted(result);
+            step.call_token = Some(self.scope.wake_flag.call_token());
         }
         steps.changed.push(self.name.clone());
     }
@@ -158,6 +201,48 @@ impl<'a> AwaitedStep<'a> {
             step.withdraw();
         }
         steps.changed.push(self.name.clone());
+    }
+
+    fn poll_allowed(&self, step: &mut PendingStep, limit: Option<&KeyedLimit>) -> Poll<PermitPoll> {
+        if matches!(step.phase, StepPhase::Offered(_)) {
+            return Poll::Ready(PermitPoll::HasResult);
+        }
+        if step.phase != StepPhase::Allowed {
+            return Poll::Pending;
+        }
+        let scope = &**self.scope;
+        let waker = Arc::new(CallWaker { step: self.name.clone(), task: scope.wake_flag.clone() }).into();
+        let request = self.request(step, limit);
+        let has_waited_long = step.permit.waits_long();
+        let polled = if step.is_queued {
+            step.permit.poll(&request, &waker)
+        } else {
+            step.permit.poll_begin(&request, &waker)
+        };
+        Poll::Ready(match polled {
+            Poll::Pending if step.permit.waits_long() && !has_waited_long => PermitPoll::Changed,
+            Poll::Pending => return Poll::Pending,
+            Poll::Ready(Err(error)) => PermitPoll::Refused(error),
+            Poll::Ready(Ok(())) if step.is_queued => {
+                step.phase = StepPhase::Idle;
+                PermitPoll::Changed
+            }
+            Poll::Ready(Ok(())) => {
+                step.phase = StepPhase::Running;
+                PermitPoll::Begin(waker)
+            }
+        })
+    }
+
+    fn request<'r>(&'r self, step: &PendingStep, limit: Option<&'r KeyedLimit>) -> PermitRequest<'r> {
+        let scope = &**self.scope;
+        PermitRequest {
+            permits: &scope.resources.calls,
+            workflow: scope.workflow,
+            placement_key: scope.name.placement_key(),
+            limit: limit.map(|limit| (limit, scope.system().as_ref().and_then(Node::around))),
+            notice: step.policy.retry.notice,
+        }
     }
 
     fn poll_result(&self, context: &Context<'_>) -> Poll<StepResult> {
@@ -189,13 +274,17 @@ impl Drop for AwaitedStep<'_> {
     fn drop(&mut self) {
         // The step's closure is dropped after the borrows, because it may hold anything.
         let step = self.scope.steps.borrow_mut().by_name.remove(&self.name);
-        let Some(step) = step.filter(|step| step.phase != StepPhase::Taken) else { return };
+        let Some(mut step) = step.filter(|step| step.phase != StepPhase::Taken) else { return };
         let mut steps = self.scope.steps.borrow_mut();
         if matches!(step.phase, StepPhase::Running | StepPhase::Attempted(_)) {
             // The function may enter the call again.
             steps.doubtful_before = u64::MAX;
         } else if step.is_first_attempt && matches!(step.action, StepAction::Call) {
             steps.unattempted.insert(self.name.clone());
+        }
+        if steps.is_replaying && step.phase == StepPhase::Idle && step.permit.waits_long() {
+            // A parked call that had lost a race is entered again.
+            steps.inherited.insert(self.name.clone(), std::mem::take(&mut step.permit));
         }
         if step.number <= steps.awaited {
             let is_sibling = !steps.is_replaying || steps.descends_from(step.cause);

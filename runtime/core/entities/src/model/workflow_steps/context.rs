@@ -1,33 +1,29 @@
 //! [`Workflow`]: the steps that a workflow's function can take.
 
 use std::any::{Any, type_name};
-use std::future::poll_fn;
 use std::marker::PhantomData;
-use std::panic::AssertUnwindSafe;
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use futures_util::FutureExt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_actors::actor::{Accepts, Invocation, RemoteMessage, number_of};
 use synod_actors::entity_name::{checked_name, id_of, kind_of};
-use synod_telemetry::TraceSpan;
+use synod_wire::error::Cause;
 use synod_wire::scope::{AnyNode, DecodeRefusals};
 use synod_wire::{DecodeError, Decoder, StructFinder, check_arguments, decode_any_json};
-use tokio::time::timeout;
 
-use crate::model::entity::{Entity, Live, millis, stored};
+use crate::model::entity::{Entity, EntityTurn, Live, millis, stored};
 use crate::model::error_answer::{is_error, is_result};
 use crate::model::settings::EntitySettings;
 use crate::model::stored_schema::declared::{check_states, upgraded};
 use crate::model::workflow_steps::attempt::CallAttempt;
 use crate::model::workflow_steps::awaited::{AwaitedStep, pause};
+use crate::model::workflow_steps::call_permit::KeyedLimit;
 use crate::model::workflow_steps::error::{CallError, StepError};
 use crate::model::workflow_steps::options::RetryPolicy;
+use crate::model::workflow_steps::outside_call::OutsideCall;
 use crate::model::workflow_steps::pending::{
     CancelMode, ChangeFn, SharedScope, StepAction, StepPolicy, StepTimer,
 };
@@ -85,13 +81,8 @@ impl<E: Entity> Workflow<E> {
         name: impl Into<String>,
         change: impl FnOnce(&mut Live<'_, E>) -> T + 'static,
     ) -> Result<T, StepError> {
-        let is_undoable = self.scope.is_strict && is_result(type_name::<T>());
-        let change: ChangeFn = Box::new(move |state, turn| {
-            let state = state.downcast_mut().expect("a workflow is of its entity's kind");
-            let (result, _) = stored(&change(&mut Live { state, turn }))?;
-            turn.is_refused = is_undoable && is_error(&result);
-            Ok(result)
-        });
+        let is_strict = self.scope.is_strict;
+        let change: ChangeFn = Box::new(move |state, turn| run_change(change, is_strict, state, turn));
         self.enter(name.into(), StepAction::Change(Some(change))).value().await
     }
 
@@ -125,53 +116,21 @@ impl<E: Entity> Workflow<E> {
     pub async fn call<T: Serialize + DeserializeOwned>(
         &self,
         name: impl Into<String>,
-        mut attempt: impl AsyncFnMut(String) -> Result<T, CallError>,
+        attempt: impl AsyncFnMut(String) -> Result<T, CallError>,
     ) -> Result<T, StepError> {
-        let step = self.enter(name.into(), StepAction::Call);
-        while let Some(waker) = poll_fn(|context| step.poll_permit(context)).await {
-            let _token = self.scope.wake_flag.call_token();
-            let key = self.scope.name.key(self.scope.generation, self.scope.run, &step.name);
-            let running = pin!(AssertUnwindSafe(async { attempt(key).await }).catch_unwind());
-            let span = self.scope.span_of(&step.name);
-            // It polls the attempt first, so a result beats the timeout.
-            let mut running =
-                pin!(timeout(self.policy.retry.timeout, TraceSpan::around(span.as_ref(), running)));
-            let polled = poll_fn(|context| {
-                if !ready!(step.poll_attempt(context)) {
-                    return Poll::Ready(None);
-                }
-                running.poll_unpin(&mut Context::from_waker(&waker)).map(Some)
-            });
-            // After an interruption, this drops the attempt.
-            let Some(ended) = polled.await else { continue };
-            step.attempted(match ended {
-                Ok(Ok(Ok(value))) => stored(&value)
-                    .map(|(bytes, _)| bytes)
-                    .map_err(|cause| CallError::permanent(format!("its result cannot be stored: {cause}"))),
-                Ok(Ok(Err(error))) => Err(error),
-                Ok(Err(_panic)) => Err(CallError::retry("it panicked")),
-                Err(_late) => {
-                    Err(CallError::retry(format!("no result within {:?}", self.policy.retry.timeout)))
-                }
-            });
-        }
-        step.value().await
+        self.outside_call(None).with_key(name.into(), attempt).await
     }
 
-    /// As [`Workflow::call`], and each attempt also gets its node, on which it can publish its progress.
+    /// As [`Workflow::call`], and each attempt also gets its node, and can store its progress with `flow.progress`.
     ///
     /// # Errors
     /// The workflow was cancelled, an attempt failed permanently, or the retry policy gave up.
     pub async fn call_with<T: Serialize + DeserializeOwned>(
         &self,
         name: impl Into<String>,
-        mut attempt: impl AsyncFnMut(CallAttempt) -> Result<T, CallError>,
+        attempt: impl AsyncFnMut(CallAttempt) -> Result<T, CallError>,
     ) -> Result<T, StepError> {
-        let with_node = async |key: String| -> Result<T, CallError> {
-            let argument = CallAttempt::new(key, &self.scope)?;
-            attempt(argument).await
-        };
-        self.call(name, with_node).await
+        self.outside_call(None).with_attempt(name.into(), attempt).await
     }
 
     /// Waits for at least this long. Time in which the shard has no host does not count.
@@ -276,6 +235,10 @@ impl<E> Workflow<E> {
         Self { policy: StepPolicy { retry: scope.retry, cancel: scope.cancel }, scope, entity: PhantomData }
     }
 
+    pub(crate) const fn outside_call<'a>(&'a self, limit: Option<&'a KeyedLimit>) -> OutsideCall<'a> {
+        OutsideCall { scope: &self.scope, policy: self.policy, limit }
+    }
+
     pub(crate) fn enter(&self, name: String, action: StepAction) -> AwaitedStep<'_> {
         AwaitedStep::enter(&self.scope, name, action, self.policy)
     }
@@ -285,6 +248,19 @@ impl<E> Clone for Workflow<E> {
     fn clone(&self) -> Self {
         Self { scope: self.scope.clone(), policy: self.policy, entity: PhantomData }
     }
+}
+
+/// Runs a closure of the program on its entity, and encodes the result.
+pub(crate) fn run_change<E: Entity, T: Serialize + DeserializeOwned>(
+    change: impl FnOnce(&mut Live<'_, E>) -> T,
+    is_strict: bool,
+    state: &mut dyn Any,
+    turn: &mut EntityTurn,
+) -> Result<Bytes, Cause> {
+    let state = state.downcast_mut().expect("a workflow is of its entity's kind");
+    let (result, _) = stored(&change(&mut Live { state, turn }))?;
+    turn.is_refused = is_strict && is_result(type_name::<T>()) && is_error(&result);
+    Ok(result)
 }
 
 /// Decodes what a client may have sent. A `Deserialize` that panics or takes more than 32 MiB fails, and the shard goes on.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use synod_actors::entity_name::kind_of;
 
+use crate::naming::placement_key::placement_key;
 use crate::persistence::side_records::{SideRecord, split_owner};
 
 /// An entity's name and a workflow's id, as `kind/id`, a line feed and that id.
@@ -38,6 +39,16 @@ impl WorkflowName {
 
     pub(crate) fn kind(&self) -> &str {
         kind_of(&self.0)
+    }
+
+    /// Empty if its kind has none.
+    pub(crate) fn placement_key(&self) -> &str {
+        let key = placement_key(self.entity().as_bytes()).unwrap_or_default();
+        str::from_utf8(key).expect("the key ends before a colon")
+    }
+
+    pub(crate) fn starts_with(&self, prefix: &str) -> bool {
+        self.0.starts_with(prefix)
     }
 
     pub(crate) fn id(&self) -> &str {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use synod_actors::retry::Backoff;
+use synod_cluster::limits::WaitNotice;
 
 /// The limits of the workflows of one kind, for [`Kinds::with_workflow_options`](crate::model::kinds::registry::Kinds::with_workflow_options).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,7 +13,9 @@ pub struct WorkflowOptions {
     pub steps_max: usize,
     /// Maximum size of one workflow's arguments, step names and results. It pauses before a further step. Default 4 MiB, maximum 32 MiB.
     pub bytes_max: usize,
-    /// Maximum number of calls that run at once on one host. Further ones wait. Default 1,024.
+    /// Maximum number of calls that run at once on one host. Default 1,024. Further ones wait, and placement keys and workflows take turns.
+    ///
+    /// A placement key without a running call of a workflow gets one above this number. For a service's own limit, use [`Limit`](synod_cluster::limits::Limit).
     pub calls_max: usize,
     /// How long the result of a workflow is kept, and with it its id. Default 24 hours.
     pub results_kept: Duration,
@@ -66,6 +69,7 @@ pub struct RetryPolicy {
     pub(crate) pauses: bool,
     pub(crate) backoff: Backoff,
     pub(crate) timeout: Duration,
+    pub(crate) notice: WaitNotice,
 }
 
 impl RetryPolicy {
@@ -74,7 +78,7 @@ impl RetryPolicy {
     pub const fn pause_after(attempts: u32) -> Self {
         let minute = Duration::from_secs(60);
         let backoff = Backoff::between(Duration::from_millis(50), minute);
-        Self { attempts, pauses: true, backoff, timeout: minute }
+        Self { attempts, pauses: true, backoff, timeout: minute, notice: WaitNotice::Problem }
     }
 
     /// After so many failed attempts the step fails for good.
@@ -93,6 +97,14 @@ impl RetryPolicy {
     #[must_use]
     pub const fn timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }
+    }
+
+    /// Says that failures and long waits of the step are expected, as at a customer's server.
+    ///
+    /// `synod status` then lists them, and does not fail. It still fails for a paused workflow, so use this with [`RetryPolicy::fail_after`].
+    #[must_use]
+    pub const fn expected(self) -> Self {
+        Self { notice: WaitNotice::Note, ..self }
     }
 }
 

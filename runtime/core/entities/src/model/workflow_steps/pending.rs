@@ -8,20 +8,20 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use bytes::Bytes;
-use futures_util::future::LocalBoxFuture;
 use synod_actors::actor::ActorSystem;
 use synod_telemetry::{TraceContext, TraceSpan};
 use synod_wire::StructFinder;
 use synod_wire::error::Cause;
 use synod_wire::scope::AnyNode;
-use tokio::sync::{AcquireError, OwnedSemaphorePermit};
 
 use crate::model::entity::EntityTurn;
 use crate::model::settings::EntitySettings;
+use crate::model::workflow_steps::call_permit::CallPermit;
 use crate::model::workflow_steps::error::{CallError, StepError};
 use crate::model::workflow_steps::history::{RunRules, WorkflowHistory};
 use crate::model::workflow_steps::name::{IdGeneration, WorkflowName};
 use crate::model::workflow_steps::options::RetryPolicy;
+use crate::model::workflow_steps::progress::{ProgressUpdates, RunningAttempt};
 use crate::model::workflow_steps::resources::KindResources;
 use crate::model::workflow_steps::step_record::{StepResult, StepState};
 use crate::model::workflow_steps::wakers::WakeFlag;
@@ -36,6 +36,8 @@ pub(crate) type ChangeFn = Box<dyn FnOnce(&mut dyn Any, &mut EntityTurn) -> Resu
 /// What a function and its execution share.
 pub(crate) struct TaskScope {
     pub(crate) name: WorkflowName,
+    /// The id of the message that started it.
+    pub(crate) workflow: &'static str,
     pub(crate) settings: EntitySettings,
     /// The node to which references in arguments and results are bound.
     pub(crate) node: AnyNode,
@@ -63,6 +65,9 @@ pub(crate) struct PendingSteps {
     pub(crate) taken: BTreeSet<String>,
     /// The calls that it dropped before their first attempt.
     pub(crate) unattempted: BTreeSet<String>,
+    /// The permits and places that its calls had when the workflow was parked, until it enters them again.
+    pub(crate) inherited: BTreeMap<String, CallPermit>,
+    pub(crate) progress: ProgressUpdates,
     pub(crate) has_taken_cancel: bool,
     /// Whether an operator has let it go on without the step that got a cancel.
     is_cancel_skipped: bool,
@@ -124,6 +129,11 @@ pub(crate) struct PendingStep {
     pub(crate) phase: StepPhase,
     pub(crate) polling: PollState,
     pub(crate) permit: CallPermit,
+    /// Whether the history says that no attempt has begun. Then none may begin before that is revoked.
+    pub(crate) is_queued: bool,
+    pub(super) attempt: Option<RunningAttempt>,
+    /// After an attempt: keeps the shard with this host until the result is committed.
+    pub(crate) call_token: Option<Arc<()>>,
     pub(crate) waker: Option<Waker>,
     /// Whether its branch has its own waker, as in `FuturesUnordered`. `select!` and `join!` pass on that of the function.
     pub(crate) is_in_stream: bool,
@@ -164,11 +174,11 @@ pub(crate) enum PollState {
     Stalled,
 }
 
-/// It is kept outside the call's future, so that a stalled call can lose it.
-#[derive(Default)]
-pub(crate) struct CallPermit {
-    pub(crate) queued: Option<LocalBoxFuture<'static, Result<OwnedSemaphorePermit, AcquireError>>>,
-    pub(crate) held: Option<OwnedSemaphorePermit>,
+/// A call of a parked workflow.
+pub(crate) struct ParkedCall {
+    name: String,
+    permit: CallPermit,
+    is_first_attempt: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -282,6 +292,25 @@ impl PendingSteps {
         Self { doubtful_before, is_cancel_skipped, is_replaying: has_begun, markers, ..Self::default() }
     }
 
+    /// Takes the calls that wait for a permit, before the function is dropped.
+    pub(crate) fn park(&mut self) -> Box<[ParkedCall]> {
+        let waiting = self.by_name.iter_mut().filter(|(_, step)| step.phase == StepPhase::Allowed);
+        let parked = waiting.map(|(name, step)| ParkedCall {
+            name: name.clone(),
+            permit: std::mem::take(&mut step.permit),
+            is_first_attempt: step.is_first_attempt,
+        });
+        parked.collect()
+    }
+
+    /// Gives a function that begins the calls of the parked one.
+    pub(crate) fn inherit(&mut self, calls: Vec<ParkedCall>) {
+        for ParkedCall { name, permit, is_first_attempt } in calls {
+            self.unattempted.extend(is_first_attempt.then(|| name.clone()));
+            self.inherited.insert(name, permit);
+        }
+    }
+
     /// Whether a step that is entered now gets a cancel.
     pub(crate) const fn is_cancellable(&self, action: &StepAction, mode: CancelMode) -> bool {
         match mode {
@@ -340,6 +369,7 @@ impl PendingStep {
     /// Lets it wait for the execution again.
     pub(crate) fn withdraw(&mut self) {
         (self.phase, self.permit) = (StepPhase::Idle, CallPermit::default());
+        self.attempt = None;
     }
 
     /// Whether it has an effect and follows a cancel, and the program has not said whether it runs.

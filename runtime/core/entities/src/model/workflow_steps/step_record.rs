@@ -39,6 +39,8 @@ pub(crate) enum StepState {
     Done(u64, StepResult),
     /// A workflow of this entity was started.
     Child { entity: String, is_cancelled: bool },
+    /// The call waits for a permit, and no attempt has begun. From format level 5 on.
+    Queued,
 }
 
 /// What the function did with a step.
@@ -110,6 +112,10 @@ pub(crate) enum StepChange {
     Overdue,
     /// From format level 5 on.
     Followed(Successor),
+    /// From format level 5 on.
+    Queued,
+    /// The queued call has its permit. It begins once this is committed.
+    Dequeued,
 }
 
 impl StepRecord {
@@ -159,6 +165,8 @@ impl StepRecord {
             StepChange::Waiting(due_ms) => self.state = StepState::Waiting(due_ms),
             StepChange::Due => self.state = StepState::Due(position),
             StepChange::Asked => self.state = StepState::Asked,
+            StepChange::Queued => self.state = StepState::Queued,
+            StepChange::Dequeued => self.state = StepState::Open,
             StepChange::Child { entity, is_cancelled } => {
                 self.state = StepState::Child { entity, is_cancelled }
             }

@@ -198,6 +198,7 @@ fn step_report(name: &str, step: &StepRecord, room: &mut usize) -> StepReport {
         StepState::Refused(reason) => ("open", None, Some(reason.as_str())),
         StepState::Waiting(_) => ("waiting", None, None),
         StepState::Due(_) => ("due", None, None),
+        StepState::Queued => ("queued", None, None),
         StepState::Asked => ("asked", None, None),
         StepState::Child { .. } => ("child", None, None),
     };

@@ -51,7 +51,7 @@ pub struct WorkflowReport {
 pub struct StepReport {
     /// Its name.
     pub name: String,
-    /// `done` or `failed` if it is finished. Otherwise `open`, `waiting`, `due`, `asked`, `child`, `dropped`, `ready` if its result is not taken yet, or `signalled` if its signal came early.
+    /// `done` or `failed` if it is finished. Otherwise `open`, `queued`, `waiting`, `due`, `asked`, `child`, `dropped`, `ready` if its result is not taken yet, or `signalled` if its signal came early.
     pub state: String,
     /// Its result, that signal, or the `entity` and `id` of its child. Null if it is larger than 4 KiB, or later steps show 256 KiB.
     pub result: Value,
