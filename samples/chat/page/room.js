@@ -8,7 +8,7 @@ import { Client, newKey, socket } from "./synod.js";
  * @import { User } from "./dom.js"
  * @typedef {{ id: string, author: User | null, text: string, is_notice: boolean }} Post
  * @typedef {{ post: Post, seconds: number }} Row
- * @typedef {{ id: string, text: string }} Draft
+ * @typedef {{ id: string, text: string | null }} Piece
  */
 
 const POSTS_MAX = 500;
@@ -38,17 +38,12 @@ export class Room {
         if (Welcome) this.#begin(Welcome);
         if (Confirmation) outbox.confirm(name, Confirmation.id, Confirmation.refusal);
       },
-      onRead: (/** @type {{ rows: [number, Row][] }} */ { rows }) => {
-        for (const [number, row] of rows) this.#showPost(number, row);
-        showOlderButton();
-        find("#empty").hidden = this.#previous !== undefined;
-      },
-      onPublication: ({ Typing, Draft }) => {
+      onRead: ({ rows }, read) => (read === "pieces" ? this.#showPieces(rows) : this.#showPosts(rows)),
+      onPublication: ({ Typing }) => {
         if (Typing) this.#typists.set(Typing.id, { name: Typing.name, until: Date.now() + 1.5 * TYPING_MS });
-        if (Draft) this.#showDraft(Draft);
       },
       onPresence: (users) => find("#people").replaceChildren(...[...users.values()].sort().map(personElement)),
-      onLive: showConnection,
+      onLive: (isLive, read) => read === "posts" && showConnection(isLive),
       onError: ({ cause, message }) => {
         // The page's place in the history is void, as after a restore from a backup.
         if (cause === "restored" || cause === "bad_cursor") location.reload();
@@ -106,6 +101,13 @@ export class Room {
     }
   }
 
+  /** @param {[number, Row][]} rows */
+  #showPosts(rows) {
+    for (const [number, row] of rows) this.#showPost(number, row);
+    showOlderButton();
+    find("#empty").hidden = this.#previous !== undefined;
+  }
+
   /** A stored post replaces its draft or its unsent form. @param {number} number @param {Row} row */
   #showPost(number, row) {
     this.#typists.delete(row.post.author?.id ?? "");
@@ -132,11 +134,15 @@ export class Room {
     showOlderButton(rows ? undefined : "The older posts did not load. Try again");
   }
 
-  /** Each draft has the whole text so far, so a lost one does not matter. @param {Draft} draft */
-  #showDraft({ id, text }) {
-    const post = shown(id) ?? this.#addDraft(id);
-    // A draft can arrive after its stored post.
-    if (post.parentElement === find("#drafts")) find(".text", post).textContent = text;
+  /** Each piece arrives once and in order, also over a new connection. @param {[unknown, Piece][]} rows */
+  #showPieces(rows) {
+    for (const [, { id, text }] of rows) {
+      const post = shown(id) ?? this.#addDraft(id);
+      // A piece can arrive after its stored post.
+      if (post.parentElement !== find("#drafts")) continue;
+      if (text === null) find(".text", post).replaceChildren();
+      else find(".text", post).append(text);
+    }
   }
 
   /** @param {string} id */

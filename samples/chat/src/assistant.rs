@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use synod_app::prelude::*;
-use synod_app::sockets::ChannelError;
 
-const DRAFT_INTERVAL: Duration = Duration::from_millis(100);
+const WORD_INTERVAL: Duration = Duration::from_millis(100);
 
 const ABOUT_NODES: &str = "Try it: kill -9 one of the three processes while I write. Each post is stored on all \
     three nodes, so the other two go on with the room. A page whose node has died connects again, names the last \
@@ -16,19 +15,17 @@ const ABOUT_ME: &str = "I am a script that stands in for a language model, and I
     streams to everybody in the room, and anybody can stop it. For the other one, ask me what happens when a \
     node dies.";
 
-/// Gives the answer, and passes each longer draft to `publish`. A stop drops this future, and so ends the request.
+/// Gives the answer, and passes each new piece to `store`. A stop drops this future, and so ends the request.
 ///
-/// **To use a real model, replace this body.** Read the provider's stream, and publish about ten times a second.
+/// **To use a real model, replace this body.** Read the provider's stream, and store the words that have arrived since the last piece.
 pub async fn generate(
     question: &str,
-    publish: impl Fn(&str) -> Result<(), ChannelError>,
+    store: impl AsyncFn(String) -> Result<(), CallError>,
 ) -> Result<String, CallError> {
     let script = if question.to_lowercase().contains("node") { ABOUT_NODES } else { ABOUT_ME };
-    let mut draft = String::new();
     for word in script.split_inclusive(' ') {
-        draft.push_str(word);
-        publish(&draft)?;
-        tokio::time::sleep(DRAFT_INTERVAL).await;
+        store(word.to_owned()).await?;
+        tokio::time::sleep(WORD_INTERVAL).await;
     }
-    Ok(draft)
+    Ok(script.to_owned())
 }

@@ -1,4 +1,4 @@
-//! A room. Its posts are stored in one order. Typing and drafts are not stored, and pass through its channel.
+//! A room. Its posts and the pieces of unfinished answers are stored. Typing is not stored, and passes through its channel.
 
 use std::time::UNIX_EPOCH;
 
@@ -9,6 +9,8 @@ use synod_app::sockets::{Channel, ChannelError};
 use crate::assistant;
 
 const POSTS: Collection<u64, StoredPost> = Collection::new("posts");
+/// By the number of the room's last post, and a count. So keys keep growing although the pieces of finished answers are removed.
+const PIECES: Collection<(u64, u64), Piece> = Collection::new("pieces");
 const TEXT_CHARS_MAX: usize = 1000;
 /// How many earlier posts a page gets at a time.
 pub const HISTORY_POSTS: usize = 50;
@@ -38,15 +40,19 @@ pub struct StoredPost {
     seconds: u64,
 }
 
+/// A part of an answer that the assistant is writing.
+#[derive(Wire, Serialize, Deserialize)]
+pub struct Piece {
+    /// The id of the post that will replace the pieces.
+    id: String,
+    /// `None` when an attempt begins. A page then drops the earlier pieces.
+    text: Option<String>,
+}
+
 /// What the room's channel carries.
 #[derive(Serialize)]
 pub enum Activity {
     Typing(User),
-    /// The whole answer so far, so that a page that has missed some drafts needs only the next one.
-    Draft {
-        id: String,
-        text: String,
-    },
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -63,6 +69,11 @@ impl Room {
     /// A follower goes on from page to page, and then gets each new post.
     pub fn posts(room: &Live<Self>) -> RowPage<u64, StoredPost> {
         POSTS.range(..).page(room, 100)
+    }
+
+    /// A follower gets the unfinished answers from their start, and then each new piece.
+    pub fn pieces(room: &Live<Self>) -> RowPage<(u64, u64), Piece> {
+        PIECES.range(..).page(room, 500)
     }
 
     /// The posts before the one with this number, the latest first.
@@ -83,15 +94,16 @@ impl Room {
         Ok(())
     }
 
-    /// Publishes drafts, and stores the last one. If its node fails, another node begins the answer again.
+    /// Stores the answer piece by piece, and then as a post. If its node fails, another node begins the answer again.
     pub async fn answer(flow: Workflow<Self>, question: String) -> Result<(), StepError> {
         let stoppable = flow.with_retry(RetryPolicy::fail_after(3)).interruptible();
         let answer = stoppable.call_with("generate", async |attempt| {
-            let channel = channel_of(attempt.node(), flow.entity_id())?;
-            let publish = |text: &str| {
-                channel.publish(&Activity::Draft { id: flow.id().to_owned(), text: text.to_owned() })
+            let store = async |text: Option<String>| {
+                let id = flow.id().to_owned();
+                flow.progress(&attempt, move |room| Self::add_piece(room, id.clone(), text.clone())).await
             };
-            assistant::generate(&question, publish).await
+            store(None).await?;
+            assistant::generate(&question, async |words| store(Some(words)).await).await
         });
         let (text, is_notice) = match answer.await {
             Ok(text) => (text, false),
@@ -99,8 +111,19 @@ impl Room {
             Err(_) => ("The assistant cannot answer now.".to_owned(), true),
         };
         let post = Post { id: flow.id().to_owned(), author: None, text, is_notice };
-        flow.without_cancel().change("post", move |room| Self::append(room, post)).await?;
+        flow.without_cancel().change("post", move |room| Self::replace_pieces(room, post)).await?;
         Ok(())
+    }
+
+    fn add_piece(room: &mut Live<Self>, id: String, text: Option<String>) {
+        let count = PIECES.range(..).descending().first(room).map_or(0, |((_, count), _)| count + 1);
+        PIECES.put(room, (room.last_number, count), Piece { id, text });
+    }
+
+    fn replace_pieces(room: &mut Live<Self>, post: Post) -> u64 {
+        let pieces: Vec<_> = PIECES.range(..).iter(room).filter(|(_, piece)| piece.id == post.id).collect();
+        pieces.into_iter().for_each(|(key, _)| PIECES.remove(room, key));
+        Self::append(room, post)
     }
 
     /// Gives the number of the post. Followers need each new key to be greater than all earlier ones.

@@ -1,4 +1,4 @@
-//! The actor of one open page. It handles what the page says. Posts, drafts and presence go to the socket without it.
+//! The actor of one open page. It handles what the page says. Posts, pieces of answers and presence go to the socket without it.
 
 use synod::services::entities::IdempotencyError;
 use synod_app::prelude::*;
@@ -16,7 +16,7 @@ pub enum Command {
         text: String,
     },
     Typing,
-    /// Stops the answer whose drafts have this id. The page repeats it in the same way.
+    /// Stops the answer whose pieces have this id. The page repeats it in the same way.
     Stop {
         id: String,
     },
@@ -54,6 +54,7 @@ pub async fn enter(
     socket.join(&channel).await?;
     socket.appear(&channel, &user.id, &user.name)?;
     socket.forward("posts", room.posts().follow().tail(HISTORY_POSTS));
+    socket.forward("pieces", room.pieces().follow());
     upgrade.accept(Visitor { user, room, channel, socket }, VisitorRef::receive).await
 }
 

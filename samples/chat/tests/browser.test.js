@@ -90,7 +90,9 @@ test("the assistant's answer streams to all, and any of them can stop it", async
   for (const user of [ann, bob]) await user.sees("#posts .assistant.notice", "The answer was stopped.");
 
   await write(bob, "@assistant who are you?");
-  await ann.sees("#drafts .text", /\w+/);
+  await ann.sees("#drafts .text", /^I am a script that/);
+  await ann.page.reload();
+  await ann.sees("#drafts .text", /^I am a script that stands in for a language model, and/);
   await ann.page.locator("#posts .assistant:not(.notice)").waitFor();
   assert.deepEqual([await ann.page.locator("#posts li").count(), await ann.page.locator("#drafts li").count()], [4, 0]);
 });

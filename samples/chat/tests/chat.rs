@@ -47,16 +47,34 @@ fn an_answer_streams_until_it_ends_or_is_stopped() {
         ann.send(&json!({ "Say": { "id": "1", "text": "@assistant hello" } }));
         cluster.sleep(10 * SECOND).await;
         let frames = ann.received();
-        let last_draft = frames.iter().rev().find_map(|frame| frame["data"]["Draft"]["text"].as_str());
-        assert_eq!(texts(&frames), ["@assistant hello", last_draft.unwrap()]);
+        assert_eq!(texts(&frames), ["@assistant hello", &draft(&frames)]);
 
         ann.send(&json!({ "Say": { "id": "2", "text": "@assistant again" } }));
-        let id = next(&mut ann, "/data/Draft/id").await;
+        let id = next(&mut ann, "/data/rows/0/1/id").await;
         ann.send(&json!({ "Stop": { "id": id } }));
         cluster.sleep(SECOND).await;
         assert_eq!(texts(&ann.received()).last().unwrap(), "The answer was stopped.");
         cluster.sleep(SECOND).await;
         assert!(ann.received().is_empty(), "no draft follows");
+    });
+}
+
+#[test]
+fn a_reload_in_the_middle_of_an_answer_loses_and_doubles_nothing() {
+    run(1, &["n1"], async |cluster| {
+        let node = cluster.node("n1").await;
+        let mut ann = connect(&node, ANN, "help").await.unwrap();
+        ann.send(&json!({ "Say": { "id": "1", "text": "@assistant hello" } }));
+        cluster.sleep(2 * SECOND).await;
+        let (before, mut reloaded) = (ann.received(), connect(&node, ANN, "help").await.unwrap());
+        cluster.sleep(10 * SECOND).await;
+        let frames = reloaded.received();
+        assert!(!draft(&before).is_empty() && texts(&before).len() == 1);
+        assert_eq!(texts(&frames), ["@assistant hello", &draft(&frames)]);
+
+        let mut later = connect(&node, BOB, "help").await.unwrap();
+        cluster.sleep(SECOND).await;
+        assert_eq!(draft(&later.received()), "");
     });
 }
 
@@ -126,8 +144,17 @@ async fn next(socket: &mut SimSocket, pointer: &str) -> Value {
 
 /// The texts of all stored posts in these frames.
 fn texts(frames: &[Value]) -> Vec<String> {
-    let rows = frames.iter().filter_map(|frame| frame["data"]["rows"].as_array()).flatten();
-    rows.map(|row| row[1]["post"]["text"].as_str().unwrap().to_owned()).collect()
+    rows(frames, "posts").map(|row| row[1]["post"]["text"].as_str().unwrap().to_owned()).collect()
+}
+
+/// The pieces of an answer in these frames, joined.
+fn draft(frames: &[Value]) -> String {
+    rows(frames, "pieces").filter_map(|row| row[1]["text"].as_str()).collect()
+}
+
+fn rows<'a>(frames: &'a [Value], read: &'a str) -> impl Iterator<Item = &'a Value> {
+    let of_read = frames.iter().filter(move |frame| frame["read"] == read);
+    of_read.filter_map(|frame| frame["data"]["rows"].as_array()).flatten()
 }
 
 /// One connection of a page. It resumes at the last cursor, and sends the posts that are not yet confirmed.
@@ -137,7 +164,12 @@ async fn talk(
     confirmed: &mut usize,
     frames: &mut Vec<Value>,
 ) -> Result<(), SimSocketEnd> {
-    let cursor = frames.iter().rev().find_map(|frame| frame["cursor"].as_str()).unwrap_or_default();
+    let cursor = frames
+        .iter()
+        .rev()
+        .filter(|frame| frame["read"] == "posts")
+        .find_map(|frame| frame["cursor"].as_str())
+        .unwrap_or_default();
     let mut socket =
         connect(&cluster.any_node().await, ANN, &format!("general?after.posts={cursor}")).await?;
     while let Some(text) = posts.get(*confirmed) {
