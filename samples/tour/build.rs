@@ -7,6 +7,8 @@ use std::{env, fs, io};
 
 /// `docs/start` is missing, because `samples/tutorial` builds and runs its steps.
 const SOURCES: [&str; 5] = ["README.md", "docs/concepts", "docs/guide", "docs/operations", "docs/reference"];
+/// These pages need the feature `recipes`, which compiles foreign crates, and synod with its time zones.
+const RECIPES: [&str; 2] = ["docs_guide_outside_services", "docs_guide_tenants"];
 
 fn main() -> io::Result<()> {
     let output = PathBuf::from(env::var_os("OUT_DIR").expect("cargo runs this script"));
@@ -15,6 +17,9 @@ fn main() -> io::Result<()> {
         println!("cargo::rerun-if-changed=../../{source}");
         for page in pages(&Path::new("../..").join(source))? {
             let name = module_name(&page);
+            if RECIPES.contains(&&*name) && env::var_os("CARGO_FEATURE_RECIPES").is_none() {
+                continue;
+            }
             let file = output.join(format!("{name}.rs"));
             fs::write(&file, rust_blocks(&fs::read_to_string(&page)?))?;
             modules += &format!("#[path = {file:?}]\nmod {name};\n");
