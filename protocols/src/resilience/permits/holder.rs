@@ -1,4 +1,4 @@
-//! [`Holder`]: the permits of one limit that a node has and waits for.
+//! [`PermitHolder`]: the permits of one limit that a node has and waits for.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,7 +12,7 @@ const CHANGES_MAX: usize = 16_384;
 
 /// One node's side of a limit, with a waiter `W` for each call that waits. It has at most one report under way.
 #[derive(Debug)]
-pub struct Holder<W> {
+pub struct PermitHolder<W> {
     id: u64,
     rules: LimitRules,
     keys: BTreeMap<KeyHash, KeyPermits<W>>,
@@ -62,7 +62,7 @@ enum GateSync {
     Unconfirmed,
 }
 
-impl<W> Holder<W> {
+impl<W> PermitHolder<W> {
     /// `id` has to differ for each process.
     #[must_use]
     pub const fn new(id: u64, rules: LimitRules) -> Self {
@@ -80,7 +80,7 @@ impl<W> Holder<W> {
         }
     }
 
-    /// A ticket for a new call, which waits from its first [`Holder::poll`] on.
+    /// A ticket for a new call, which waits from its first [`PermitHolder::poll`] on.
     pub const fn ticket(&mut self, key: KeyHash) -> PermitTicket {
         self.tickets += 1;
         PermitTicket { key, number: self.tickets }
@@ -100,7 +100,7 @@ impl<W> Holder<W> {
         if is_granted { Ok(()) } else { Err(self.wait(ticket, waiter())) }
     }
 
-    /// As [`Holder::poll`], and the call then counts as running. So does an abandoned one that goes on while it still counts.
+    /// As [`PermitHolder::poll`], and the call then counts as running. So does an abandoned one that goes on while it still counts.
     ///
     /// # Errors
     /// The call has to wait.
@@ -157,7 +157,7 @@ impl<W> Holder<W> {
         self.changed.extend(self.keys.keys());
     }
 
-    /// The next report, or `None` while the gate knows that the holder has nothing. Give its answer to [`Holder::receive`].
+    /// The next report, or `None` while the gate knows that the holder has nothing. Give its answer to [`PermitHolder::receive`].
     pub fn report(&mut self, now: Timestamp) -> Option<UsageReport> {
         while let Some(&(_, ticket)) = self.expiries.first().filter(|(expiry, _)| *expiry <= now) {
             self.release(ticket);

@@ -1,6 +1,6 @@
 //! Permits for calls to outside services: fair shares on one host, and limits for a whole cluster.
 //!
-//! A limit has one [`Gate`], and a [`Holder`] on each node that calls. A holder reports how many permits it holds and wants for each key,
+//! A limit has one [`Gate`], and a [`PermitHolder`] on each node that calls. A holder reports how many permits it holds and wants for each key,
 //! and the gate's answer has the grants. Reports carry totals and no releases, so a lost or repeated message leaks nothing.
 //!
 //! **Why a limit holds through a crash.** A holder begins a call only within [`GRANT_TIME`] of sending the report that got the grant.
@@ -16,5 +16,5 @@ mod tests;
 
 pub use fair_shares::{FairShares, ShareTicket};
 pub use gate::Gate;
-pub use holder::{Holder, PermitTicket};
+pub use holder::{PermitHolder, PermitTicket};
 pub use messages::{GRANT_TIME, Grants, KeyHash, LimitRules, Succession, UsageReport};

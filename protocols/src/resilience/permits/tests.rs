@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use super::{Gate, Grants, Holder, KeyHash, LimitRules, PermitTicket, Succession, UsageReport};
+use super::{Gate, Grants, KeyHash, LimitRules, PermitHolder, PermitTicket, Succession, UsageReport};
 use crate::prng::Prng;
 use crate::types::Timestamp;
 
@@ -18,7 +18,7 @@ fn at(ms: u64) -> Timestamp {
 }
 
 struct Caller {
-    holder: Holder<()>,
+    holder: PermitHolder<()>,
     waiting: Vec<(PermitTicket, KeyHash)>,
     /// Each with its end.
     running: Vec<(PermitTicket, Timestamp)>,
@@ -43,7 +43,7 @@ struct World {
 impl Caller {
     fn new(id: u64, rules: LimitRules) -> Self {
         let (waiting, running) = Default::default();
-        Self { holder: Holder::new(id, rules), waiting, running, answer: None, paused_until: at(0) }
+        Self { holder: PermitHolder::new(id, rules), waiting, running, answer: None, paused_until: at(0) }
     }
 }
 
@@ -161,7 +161,7 @@ fn sweep(seeds: Range<u64>) {
 }
 
 /// A holder whose waiters are their tickets and keys.
-type KeyHolder = Holder<(PermitTicket, KeyHash)>;
+type KeyHolder = PermitHolder<(PermitTicket, KeyHash)>;
 
 fn request(holder: &mut KeyHolder, key: KeyHash, count: usize) {
     for _ in 0..count {
@@ -179,7 +179,7 @@ fn exchange(holder: &mut KeyHolder, gate: &mut Gate, now: Timestamp) -> Vec<(Per
 fn no_second_has_more_calls_than_the_rate_even_with_a_new_gate() {
     for rate in [1, 10, 49, 50, 1_000] {
         let rules = LimitRules { each_key_per_second: rate, ..UNLIMITED };
-        let (mut holder, mut gate) = (Holder::new(1, rules), Gate::new(rules, None, at(0)));
+        let (mut holder, mut gate) = (PermitHolder::new(1, rules), Gate::new(rules, None, at(0)));
         request(&mut holder, 7, 20 * rate as usize);
         let mut begins = Vec::new();
         // Some milliseconds pass without a tick.
@@ -200,7 +200,7 @@ fn no_second_has_more_calls_than_the_rate_even_with_a_new_gate() {
 #[test]
 fn grants_that_have_piled_up_do_not_begin_together() {
     let rules = LimitRules { each_key_per_second: 10, ..UNLIMITED };
-    let (mut holder, mut gate) = (Holder::new(1, rules), Gate::new(rules, None, at(0)));
+    let (mut holder, mut gate) = (PermitHolder::new(1, rules), Gate::new(rules, None, at(0)));
     request(&mut holder, 7, 20);
     let granted: Vec<_> = (0..=1_500).flat_map(|ms| exchange(&mut holder, &mut gate, at(ms))).collect();
     let begun = granted.iter().filter(|waiter| holder.begin(waiter.0, at(1_500), || **waiter).is_ok());
@@ -209,7 +209,7 @@ fn grants_that_have_piled_up_do_not_begin_together() {
 
 #[test]
 fn an_abandoned_call_goes_on_only_while_it_counts() {
-    let (mut holder, mut gate) = (Holder::new(1, UNLIMITED), Gate::new(UNLIMITED, None, at(0)));
+    let (mut holder, mut gate) = (PermitHolder::new(1, UNLIMITED), Gate::new(UNLIMITED, None, at(0)));
     request(&mut holder, 7, 1);
     let waiter = exchange(&mut holder, &mut gate, at(0))[0];
     for (ms, goes_on) in [(0, true), (2_900, true), (5_800, true), (8_800, false)] {
@@ -221,7 +221,7 @@ fn an_abandoned_call_goes_on_only_while_it_counts() {
 #[test]
 fn keys_take_turns_at_the_total_and_a_full_key_blocks_no_other() {
     let rules = LimitRules { each_key: 1, in_all: 2, ..UNLIMITED };
-    let (mut holder, mut gate) = (Holder::new(1, rules), Gate::new(rules, None, at(0)));
+    let (mut holder, mut gate) = (PermitHolder::new(1, rules), Gate::new(rules, None, at(0)));
     [0, 1, 2].into_iter().for_each(|key| request(&mut holder, key, 100));
     let mut counts = BTreeMap::<KeyHash, u32>::new();
     for ms in 0..20 {
@@ -239,7 +239,7 @@ fn keys_take_turns_at_the_total_and_a_full_key_blocks_no_other() {
 fn the_stricter_numbers_count_while_two_programs_report() {
     let [old, new] = [2, 5].map(|each_key| LimitRules { each_key, ..UNLIMITED });
     let (mut old, mut gate, mut new) =
-        (Holder::new(1, old), Gate::new(new, None, at(0)), Holder::new(2, new));
+        (PermitHolder::new(1, old), Gate::new(new, None, at(0)), PermitHolder::new(2, new));
     request(&mut old, 8, 1);
     request(&mut new, 7, 9);
     assert_eq!(exchange(&mut old, &mut gate, at(0)).len(), 1);
@@ -249,7 +249,7 @@ fn the_stricter_numbers_count_while_two_programs_report() {
 
 #[test]
 fn a_holder_with_more_keys_than_fit_a_report_gets_all_permits() {
-    let (mut holder, mut gate) = (Holder::new(1, UNLIMITED), Gate::new(UNLIMITED, None, at(0)));
+    let (mut holder, mut gate) = (PermitHolder::new(1, UNLIMITED), Gate::new(UNLIMITED, None, at(0)));
     (0..20_000).for_each(|key| request(&mut holder, key, 1));
     let counts = [0, 1, 2].map(|ms| exchange(&mut holder, &mut gate, at(ms)).len());
     assert_eq!(counts, [16_384, 3_616, 0]);

@@ -11,7 +11,7 @@ use synod_actors::actor::NamedRef;
 use synod_actors::env::Clock;
 use synod_protocols::Timestamp;
 use synod_protocols::prng::Prng;
-use synod_protocols::resilience::permits::Holder;
+use synod_protocols::resilience::permits::PermitHolder;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
@@ -29,7 +29,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 pub(super) struct LimitClient {
     pub(super) limit: Limit,
-    pub(super) holder: Mutex<Holder<PermitWaiter>>,
+    pub(super) holder: Mutex<PermitHolder<PermitWaiter>>,
     clock: Arc<dyn Clock>,
     is_report_due: Notify,
     has_ended: AtomicBool,
@@ -40,7 +40,7 @@ impl LimitClient {
         let id = Prng::fork(node.id().0, node.system().incarnation()).next_u64();
         Self {
             limit,
-            holder: Mutex::new(Holder::new(id, limit.rules)),
+            holder: Mutex::new(PermitHolder::new(id, limit.rules)),
             clock: node.env().clock.clone(),
             is_report_due: Notify::new(),
             has_ended: AtomicBool::new(false),
@@ -48,7 +48,10 @@ impl LimitClient {
     }
 
     /// Changes the holder, and has the change reported.
-    pub(super) fn change<T>(&self, change: impl FnOnce(&mut Holder<PermitWaiter>, Timestamp) -> T) -> T {
+    pub(super) fn change<T>(
+        &self,
+        change: impl FnOnce(&mut PermitHolder<PermitWaiter>, Timestamp) -> T,
+    ) -> T {
         let mut holder = self.holder.lock();
         let result = change(&mut holder, self.clock.now());
         if holder.has_changes() {

@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const LAST_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
-pub(super) struct Limits(Mutex<BTreeMap<&'static str, UsedLimit>>);
+pub(super) struct UsedLimits(Mutex<BTreeMap<&'static str, UsedLimit>>);
 
 #[derive(Clone)]
 struct UsedLimit {
@@ -31,7 +31,7 @@ struct UsedLimit {
     candidate: Arc<GateCandidate>,
 }
 
-impl Limits {
+impl UsedLimits {
     /// The node's client of a limit, started at the first call.
     pub(super) fn client(node: &Node, limit: Limit) -> Result<Arc<LimitClient>, LimitError> {
         let limits = node.service::<Self>().unwrap_or_else(|| {
@@ -57,7 +57,7 @@ impl Limits {
     }
 }
 
-impl Service for Limits {
+impl Service for UsedLimits {
     fn deliver_accepted(&self) -> BoxFuture<'_, ()> {
         Box::pin(async { drop(join_all(self.all().into_iter().map(UsedLimit::close)).await) })
     }

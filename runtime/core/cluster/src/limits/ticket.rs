@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::limits::client::LimitClient;
 use crate::limits::error::LimitError;
 use crate::limits::limit::Limit;
-use crate::limits::service::Limits;
+use crate::limits::service::UsedLimits;
 use crate::limits::waiter::{PermitWaiter, WaitNotice};
 use crate::node::Node;
 
@@ -27,7 +27,7 @@ impl LimitTicket {
     /// # Errors
     /// The node cannot keep the limit.
     pub fn new(node: &Node, limit: Limit, key: &str, notice: WaitNotice) -> Result<Self, LimitError> {
-        let client = Limits::client(node, limit)?;
+        let client = UsedLimits::client(node, limit)?;
         let id = client.holder.lock().ticket(hash_of(key));
         Ok(Self { client, id, key: key.into(), since: Instant::now(), notice })
     }
