@@ -29,7 +29,9 @@ fn an_awake_entity_reads_its_stored_keys_again_only_if_they_change() {
         assert_eq!(reruns(), before);
         set(&world, id, &[offer("bob", 1)]).await;
         assert_eq!(reruns(), before + 1);
+        // The rerun has made the entity anew, with the hash of these keys.
         set(&world, id, &offers).await;
+        set(&world, id, &[offer("bob", 1)]).await;
         assert_eq!(assert_equal_to_scan(&world).await, 600);
     });
 }
