@@ -27,7 +27,7 @@ use synod_http::internal::{
     ConnectionLimit, LoadShedder, ReloadingTls, end_request_span, request_span, with_true_outcome,
 };
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::abandoned_requests::{RunningRequest, has_abandoned_requests};
 use crate::client_address::TrustedProxies;
@@ -198,7 +198,10 @@ impl RouteServer {
         while has_handlers() && Instant::now() < until {
             sleep(POLL_INTERVAL).await;
         }
-        if timeout_at(until, self.handle.stop(true)).await.is_err() {
+        // A call of a workflow may use a connection that a route has opened, and that ends with the route's worker.
+        let left = until.saturating_duration_since(Instant::now());
+        node.finish_calls(Duration::from_secs(GRACE_SECONDS)).await;
+        if timeout(left, self.handle.stop(true)).await.is_err() {
             self.handle.stop(false).await;
         }
     }

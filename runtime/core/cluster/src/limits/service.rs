@@ -17,9 +17,9 @@ use crate::limits::limit::Limit;
 use crate::limits::waiter::{LongWaits, WaitNotice};
 use crate::node::{Node, Problem, ProblemKind, Service};
 
-/// How often a node that stops checks whether its calls have ended.
+/// How often a node that stops checks whether the gate has its last report.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Maximum time for its last report. Without that report, its permits count as after a crash.
+/// Maximum time for that report. Without it, its permits count as after a crash.
 const LAST_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -84,13 +84,10 @@ impl Service for UsedLimits {
 }
 
 impl UsedLimit {
-    /// Lets the running calls end, tells the gate, and gives the gate up.
+    /// Tells the gate which calls have not ended, and gives the gate up.
     async fn close(self) {
         let holder = &self.client.holder;
         self.client.change(|holder, _| holder.close());
-        while holder.lock().running() > 0 {
-            sleep(POLL_INTERVAL).await;
-        }
         let reported = async {
             while !holder.lock().is_reported() {
                 sleep(POLL_INTERVAL).await;

@@ -38,7 +38,13 @@ pub trait Service: Any + Send + Sync {
         Box::pin(ready(()))
     }
 
-    /// Finishes the messages and calls that the program has left with it. The program's actors have stopped, and the node still hosts its shards.
+    /// Begins no further call to an outside service, and lets the running ones end. Only the first use waits.
+    #[doc(hidden)]
+    fn finish_calls(&self) -> BoxFuture<'_, ()> {
+        Box::pin(ready(()))
+    }
+
+    /// Delivers the messages that the program has left with it. The program's actors have stopped, and the node still hosts its shards.
     #[doc(hidden)]
     fn deliver_accepted(&self) -> BoxFuture<'_, ()> {
         Box::pin(ready(()))

@@ -44,6 +44,14 @@ impl Node {
         self.close_links(grace).await;
     }
 
+    /// Lets the running calls of workflows end. A shutdown does that after the actors, unless a server of the program has done it before.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn finish_calls(&self, grace: Duration) {
+        let services = self.services();
+        let _late = timeout(grace, join_all(services.iter().map(|service| service.finish_calls()))).await;
+    }
+
     /// Each step may be interrupted and repeated.
     #[boxed]
     async fn stop_work(&self, actor_grace: Duration, grace: Duration) {
@@ -53,6 +61,7 @@ impl Node {
         tracing::info!(node = %self.name(), "shutting down: stopping the actors");
         hand_over(self.services(), |service| !service.outlasts_actors(), actor_grace).await;
         self.system().finish_accepted_work(work_grace).await;
+        self.finish_calls(actor_grace).await;
         let services = self.services();
         let _late = timeout(actor_grace, join_all(services.iter().map(|it| it.deliver_accepted()))).await;
         self.system().release_stopping_peers();

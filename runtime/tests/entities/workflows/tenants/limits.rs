@@ -145,6 +145,15 @@ fn an_interrupted_erased_or_dropped_call_counts_as_the_longest_one() {
 }
 
 #[test]
+fn a_call_whose_connection_breaks_counts_as_the_longest_one() {
+    with_shop(1, CALLS_MAX, async |shop| {
+        shop.charge_many("acme", 6, Service::UnreliableBank, 3_000).await;
+        seconds(10).await;
+        assert_eq!((shop.provider.peak(""), shop.provider.of("").len()), (3, 6));
+    });
+}
+
+#[test]
 fn an_erased_waiter_takes_no_permit() {
     with_shop(1, CALLS_MAX, async |shop| {
         let workflows = shop.charge_many("acme", 9, Service::Bank, 4_000).await;

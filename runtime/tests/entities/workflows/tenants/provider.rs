@@ -40,6 +40,8 @@ pub(super) enum Service {
     /// A cancel ends the call.
     InterruptibleBank,
     Mail,
+    /// The connection breaks after a tenth of a second.
+    UnreliableBank,
     /// It has the name of the bank's limit.
     Impostor,
 }
@@ -65,14 +67,18 @@ impl Order {
         let _function = provider.functions.clone();
         let flow = flow.with_retry(RetryPolicy::fail_after(1));
         let (flow, limit) = match service {
-            Service::Bank => (flow, BANK),
+            Service::Bank | Service::UnreliableBank => (flow, BANK),
             Service::InterruptibleBank => (flow.interruptible(), BANK),
             Service::Mail => (flow, MAIL),
             Service::Impostor => (flow, BANK.each_key(9)),
         };
         let order = flow.entity_id();
         let pay = async |attempt: CallAttempt| {
-            provider.serve(order, attempt.key(), attempt.node(), ms).await;
+            let request = provider.serve(order, attempt.key(), attempt.node(), ms);
+            match service {
+                Service::UnreliableBank => tokio::time::timeout(Duration::from_millis(100), request).await?,
+                _ => request.await,
+            }
             Ok(attempt.key().to_owned())
         };
         flow.limited(limit, tenant_of(order)).call_with("pay", pay).await

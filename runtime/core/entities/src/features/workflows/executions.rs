@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::Waker;
 
 use parking_lot::Mutex;
@@ -37,7 +38,8 @@ impl WorkflowHost {
             (kind.to_owned(), KindResources::new(permits, failures))
         };
         let by_kind = kinds.names().map(resources).collect();
-        let service = Arc::new(WorkflowService { by_kind, call_tokens: Mutex::default() });
+        let service =
+            Arc::new(WorkflowService { by_kind, call_tokens: Mutex::default(), is_stopping: false.into() });
         node.add_service(service.clone());
         let other_kinds = KindResources::new(0, Counter::default());
         Arc::new(Self { system: node.system().clone(), kinds, service, other_kinds })
@@ -46,6 +48,10 @@ impl WorkflowHost {
     /// Whether another host of this shard would have to repeat an outside call.
     pub(crate) fn has_running_calls(&self, shard: u32) -> bool {
         self.service.has_running_calls(shard)
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        self.service.is_stopping.load(Ordering::SeqCst)
     }
 
     pub(super) fn resources(&self, kind: &str) -> &Arc<KindResources> {

@@ -13,6 +13,7 @@ use synod_wire::error::Cause;
 use crate::features::shard_turn::{Changed, EntityReadiness, ShardTurn, WorkFailure, check_size};
 use crate::features::workflows::execution::{Execution, ExecutionEnv, VALUE_BYTES_MAX};
 use crate::features::workflows::executions::{Executions, WorkflowHost};
+use crate::features::workflows::parking::ParkedWorkflows;
 use crate::features::workflows::stepping::ExecutionNeed;
 use crate::features::workflows::task::WorkflowTask;
 use crate::limits::quarantine::work::{PAUSE_REASON, UserWork};
@@ -55,6 +56,10 @@ impl Executions {
     /// Advances some of the workflows that can go on, and gives their number.
     pub(crate) fn advance(&mut self, turn: &mut dyn ShardTurn) -> usize {
         self.settle_erasures(|round| turn.is_settled(round));
+        if self.host.is_stopping() {
+            // They would only take permits from other hosts. The next host replays them.
+            self.parked = ParkedWorkflows::default();
+        }
         while self.unsettled.first().is_some_and(|(round, _)| turn.is_settled(*round)) {
             let (_, name) = self.unsettled.pop_first().expect("there is one");
             self.queue(name);

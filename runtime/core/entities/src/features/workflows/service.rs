@@ -1,5 +1,6 @@
 //! The part of a host's workflows in the node's status and in its shutdown.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ pub(super) struct WorkflowService {
     pub(super) by_kind: VecMap<String, Arc<KindResources>>,
     /// For each shard, the token that its calls hold until their results are committed.
     pub(super) call_tokens: Mutex<VecMap<u32, Weak<()>>>,
+    pub(super) is_stopping: AtomicBool,
 }
 
 impl WorkflowService {
@@ -34,9 +36,12 @@ impl WorkflowService {
 }
 
 impl Service for WorkflowService {
-    /// Begins no further call, and lets the running ones end. The next host would repeat them.
-    fn deliver_accepted(&self) -> BoxFuture<'_, ()> {
+    /// The next host would repeat them.
+    fn finish_calls(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
+            if self.is_stopping.swap(true, Ordering::SeqCst) {
+                return;
+            }
             self.by_kind.values().for_each(|resources| resources.calls.stop());
             while self.call_tokens.lock().values().any(is_held) {
                 sleep(POLL_INTERVAL).await;

@@ -98,7 +98,7 @@ impl Execution {
     pub(crate) fn fail(&mut self, step: String, error: CallError, outcome: Outcome, env: &ExecutionEnv<'_>) {
         let policy = self.withdraw(&step).unwrap_or(env.workflows.options.retry);
         let before = self.history.steps.get(&step).map_or(0, |record| record.failures);
-        let (CallError { reason, is_permanent }, is_last) =
+        let (CallError { reason, is_permanent, .. }, is_last) =
             (error, before >= policy.attempts.saturating_sub(1));
         let attempt = before.saturating_add(1);
         let failed = FailedAttempt {

@@ -112,6 +112,9 @@ impl std::error::Error for StepError {}
 
 /// One attempt of a call failed. `?` turns any error into one that is retried.
 ///
+/// After such an error the service may still be working, so a limit counts the attempt as its longest call.
+/// [`CallError::retry`] and [`CallError::permanent`] say that the request has ended.
+///
 /// ```
 /// use synod::prelude::*;
 ///
@@ -127,12 +130,14 @@ impl std::error::Error for StepError {}
 pub struct CallError {
     pub(crate) reason: String,
     pub(crate) is_permanent: bool,
+    /// Whether the service may still be working on the request, as after a broken connection.
+    pub(crate) may_be_open: bool,
 }
 
 impl CallError {
     /// The call is attempted again, as its retry policy says.
     pub fn retry(reason: impl Display) -> Self {
-        Self { reason: shortened(reason), is_permanent: false }
+        Self { reason: shortened(reason), is_permanent: false, may_be_open: false }
     }
 
     /// The step fails for good.
@@ -144,7 +149,8 @@ impl CallError {
 impl<E: std::error::Error> From<E> for CallError {
     fn from(error: E) -> Self {
         let causes = std::iter::successors(error.source(), |cause| cause.source());
-        Self::retry(causes.take(8).fold(error.to_string(), |text, cause| format!("{text}: {cause}")))
+        let reason = causes.take(8).fold(error.to_string(), |text, cause| format!("{text}: {cause}"));
+        Self { may_be_open: true, ..Self::retry(reason) }
     }
 }
 

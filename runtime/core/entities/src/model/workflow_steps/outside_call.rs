@@ -72,6 +72,7 @@ impl OutsideCall<'_> {
             let span = scope.span_of(&step.name);
             let running = pin!(TraceSpan::around(span.as_ref(), running));
             let result = match follow(&step, &current, running, timeout, &waker).await {
+                AttemptEnd::Returned(Err(error)) if error.may_be_open => Err(error),
                 AttemptEnd::Returned(result) => {
                     step.finish_attempt();
                     result
