@@ -155,6 +155,9 @@ fn no_seed_loses_or_doubles_a_confirmed_update() {
     for_each_seed(1..4, |seed| {
         with_answer(seed, async |world, answer, confirmed| {
             let workflow = answer.write(150).start("w").await.unwrap();
+            // The random faults may spare the workflow's host.
+            sleep(Duration::from_millis(1_000 + seed % 100)).await;
+            world.restart(None).await;
             trouble(world, seed).await;
             world.simulation.weather(synod::protocols::sim::NetworkConfig::calm());
             assert_eq!(workflow.status(6 * TIMEOUT).await, Ok(WorkflowStatus::Done(())));
