@@ -109,7 +109,7 @@ impl Gate {
         Some(std::mem::take(&mut holder.undelivered).into_iter().collect())
     }
 
-    /// Grants what has become free. Call it at [`Gate::next_deadline`].
+    /// Expires silent holders, and grants the free permits. Call it at [`Gate::next_deadline`].
     pub fn tick(&mut self, now: Timestamp) {
         self.expire_holders(now);
         self.adopt_rules(now);

@@ -22,7 +22,7 @@ use crate::node::Node;
 
 /// How often a node with permits or waiters reports.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
-/// Half of the time for which a grant is valid.
+/// Maximum time for the answer to a report. It is half of the time for which a grant is valid.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause after a report without an answer.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod_protocols::resilience::permits::LimitRules;
 
-/// UsedLimits the calls of the whole cluster to one outside service. Each call names a key, such as its tenant.
+/// Limits the calls of the whole cluster to one outside service. Each call names a key, such as its tenant.
 ///
 /// Declare it as a constant. A workflow uses it with `flow.limited(LIMIT, key)`, and other code with [`Limit::call`].
 /// While a deploy changes its numbers, the stricter ones count.

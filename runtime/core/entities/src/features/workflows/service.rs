@@ -17,7 +17,7 @@ use crate::model::workflow_steps::resources::KindResources;
 /// How often a node that stops checks whether its calls have ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// That of one pool.
+/// Reports on the workflows of one pool, and lets their calls end when the node stops.
 pub(super) struct WorkflowService {
     pub(super) by_kind: VecMap<String, Arc<KindResources>>,
     /// For each shard, the token that its calls hold until their results are committed.
@@ -36,7 +36,7 @@ impl WorkflowService {
 }
 
 impl Service for WorkflowService {
-    /// The next host would repeat them.
+    /// Waits until the results of the running calls are committed, because the next host would repeat those calls.
     fn finish_calls(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
             if self.is_stopping.swap(true, Ordering::SeqCst) {
