@@ -12,11 +12,18 @@ use crate::limits::waiter::WaitNotice;
 use crate::node::Node;
 
 impl Limit {
-    /// Waits for a permit of `key`, and then runs `call`. If you drop the future while `call` runs, it counts as the [longest call](Limit::longest_call).
+    /// Waits for a permit of `key`, and then runs `call`. The permit is free as soon as `call` gives `Ok`.
+    ///
+    /// After an `Err`, or if you drop the future, the service may still be working. Such a call counts as the [longest call](Limit::longest_call).
     ///
     /// # Errors
     /// [`LimitError`]. The call has not begun.
-    pub async fn call<F: IntoFuture>(self, node: &Node, key: &str, call: F) -> Result<F::Output, LimitError> {
+    pub async fn call<T, E>(
+        self,
+        node: &Node,
+        key: &str,
+        call: impl IntoFuture<Output = Result<T, E>>,
+    ) -> Result<Result<T, E>, LimitError> {
         let ticket = self.permit(node, key).await?;
         Ok(run(ticket, call).await)
     }
@@ -25,13 +32,13 @@ impl Limit {
     ///
     /// # Errors
     /// [`LimitError::Busy`] after that time, or another [`LimitError`]. The call has not begun.
-    pub async fn call_within<F: IntoFuture>(
+    pub async fn call_within<T, E>(
         self,
         node: &Node,
         key: &str,
         wait_max: Duration,
-        call: F,
-    ) -> Result<F::Output, LimitError> {
+        call: impl IntoFuture<Output = Result<T, E>>,
+    ) -> Result<Result<T, E>, LimitError> {
         let permit = timeout(wait_max, self.permit(node, key)).await;
         let ticket = permit.unwrap_or(Err(LimitError::Busy(self.name)))?;
         Ok(run(ticket, call).await)
@@ -44,8 +51,6 @@ impl Limit {
     }
 }
 
-async fn run<F: IntoFuture>(ticket: LimitTicket, call: F) -> F::Output {
-    let output = call.await;
-    ticket.release();
-    output
+async fn run<T, E>(ticket: LimitTicket, call: impl IntoFuture<Output = Result<T, E>>) -> Result<T, E> {
+    call.await.inspect(|_| ticket.release())
 }

@@ -1,7 +1,9 @@
 //! A limit holds for the whole cluster, and loses no permit.
 
+use std::future::{pending, ready};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::join_all;
 use synod::prelude::*;
 use synod::services::entities::WorkflowStatus;
@@ -22,9 +24,9 @@ fn workflows_and_routes_of_all_nodes_share_the_permits() {
         }
         let route = async |name| {
             let node = shop.world.node(name);
-            BANK.call(&node, "acme", shop.provider.serve("acme:route", "", &node, 200)).await
+            BANK.call(&node, "acme", shop.provider.serve("acme:route", "", &node, 200).unit_error()).await
         };
-        assert_eq!(join_all(ALL.repeat(5).into_iter().map(route)).await, vec![Ok(()); 20]);
+        assert_eq!(join_all(ALL.repeat(5).into_iter().map(route)).await, vec![Ok(Ok(())); 20]);
         assert_paid(&workflows).await;
         assert_eq!(
             (shop.provider.peak("acme"), shop.provider.peak(""), shop.provider.of("").len()),
@@ -64,7 +66,10 @@ fn the_calls_of_a_killed_node_count_and_are_repeated_with_their_keys() {
     for has_gate in [true, false] {
         with_shop(1, CALLS_MAX, async |shop| {
             if !has_gate {
-                BANK.call(&shop.world.node("writer"), "first", async {}).await.unwrap();
+                BANK.call(&shop.world.node("writer"), "first", ready(()).unit_error())
+                    .await
+                    .unwrap()
+                    .unwrap();
             }
             let workflows = shop.charge_many("acme", 6, Service::Bank, 3_900).await;
             seconds(1).await;
@@ -93,7 +98,7 @@ fn the_next_gate_counts_a_call_that_a_stop_has_cut_off() {
 fn a_cancel_ends_the_wait_also_on_the_next_host() {
     with_shop(1, CALLS_MAX, async |shop| {
         let node = shop.world.node("writer");
-        let hold = || BANK.call(&node, "acme", std::future::pending::<()>());
+        let hold = || BANK.call(&node, "acme", pending::<()>().unit_error());
         let test = async {
             seconds(1).await;
             let waiting = shop.charge_many("acme", 3, Service::Bank, 10).await;
@@ -132,11 +137,11 @@ fn an_interrupted_erased_or_dropped_call_counts_as_the_longest_one() {
     with_shop(1, CALLS_MAX, async |shop| {
         let (node, began) = (shop.world.node("writer"), Instant::now());
         let running = shop.charge_many("acme", 2, Service::InterruptibleBank, HANGS).await;
-        let dropped = timeout(Duration::from_secs(1), BANK.call(&node, "acme", std::future::pending::<()>()));
+        let dropped = timeout(Duration::from_secs(1), BANK.call(&node, "acme", pending::<()>().unit_error()));
         assert!(dropped.await.is_err());
         assert_eq!(cancel(&running[0]).await, Outcome::Unknown);
         shop.order("acme:1").erase().await.unwrap();
-        let busy = BANK.call_within(&node, "acme", Duration::from_secs(1), async {}).await;
+        let busy = BANK.call_within(&node, "acme", Duration::from_secs(1), ready(()).unit_error()).await;
         assert_eq!(busy, Err(LimitError::Busy("bank")));
         assert_paid(&shop.charge_many("acme:later", 3, Service::Bank, 1_000).await).await;
         assert!(shop.provider.of("acme:later").iter().all(|it| it.began >= began + LONGEST));
@@ -212,5 +217,17 @@ fn two_limits_with_one_name_pause_the_workflow() {
         assert_eq!(workflow.status(Duration::from_secs(3)).await, Ok(WorkflowStatus::Paused));
         let problems = shop.problems().await.concat();
         assert!(problems.contains("paused") && problems.contains("acme:2"), "{problems}");
+    });
+}
+
+#[test]
+fn a_failed_request_of_a_route_keeps_its_permit() {
+    with_shop(1, CALLS_MAX, async |shop| {
+        let (node, began) = (shop.world.node("writer"), Instant::now());
+        for _ in 0..3 {
+            assert_eq!(BANK.call(&node, "acme", ready(Err::<(), _>("reset"))).await, Ok(Err("reset")));
+        }
+        assert_paid(&shop.charge_many("acme", 1, Service::Bank, 10).await).await;
+        assert!(shop.provider.of("acme")[0].began >= began + LONGEST);
     });
 }

@@ -42,15 +42,19 @@ impl<E: Entity> Workflow<E> {
         change: impl Fn(&mut Live<'_, E>) -> T + 'static,
     ) -> Result<T, CallError> {
         if !Arc::ptr_eq(&attempt.task, &self.scope.wake_flag) {
-            return Err(CallError::permanent("its progress names the attempt of another workflow"));
+            return Err(
+                CallError::permanent("its progress names the attempt of another workflow").while_open()
+            );
         }
         let is_strict = self.scope.is_strict;
         let change: ProgressFn = Rc::new(move |state, turn| run_change(&change, is_strict, state, turn));
         let result = self.scope.steps.borrow_mut().progress.add(attempt.state.clone(), change);
         self.scope.wake_flag.wake_by_ref();
-        let result =
-            result.await.map_err(|_| CallError::retry("its progress names an attempt that has ended"))?;
-        let bytes = result.map_err(|reason| CallError::retry(format!("its progress fails: {reason}")))?;
+        let result = result
+            .await
+            .map_err(|_| CallError::retry("its progress names an attempt that has ended").while_open())?;
+        let bytes = result
+            .map_err(|reason| CallError::retry(format!("its progress fails: {reason}")).while_open())?;
         let mut node = Some(self.scope.node.clone());
         let _bound = DecodeGuard::enter(&mut node, None);
         Ok(decode(&bytes, usize::MAX)?)

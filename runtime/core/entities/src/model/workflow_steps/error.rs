@@ -144,13 +144,18 @@ impl CallError {
     pub fn permanent(reason: impl Display) -> Self {
         Self { is_permanent: true, ..Self::retry(reason) }
     }
+
+    /// For an error that ends an attempt while its request may be open.
+    pub(crate) fn while_open(self) -> Self {
+        Self { may_be_open: true, ..self }
+    }
 }
 
 impl<E: std::error::Error> From<E> for CallError {
     fn from(error: E) -> Self {
         let causes = std::iter::successors(error.source(), |cause| cause.source());
         let reason = causes.take(8).fold(error.to_string(), |text, cause| format!("{text}: {cause}"));
-        Self { may_be_open: true, ..Self::retry(reason) }
+        Self::retry(reason).while_open()
     }
 }
 
