@@ -15,6 +15,7 @@ mod derived_schemas;
 mod division;
 mod duplicates;
 mod erasure;
+mod expiry;
 mod feed_sink;
 mod feeds;
 mod field_edits;

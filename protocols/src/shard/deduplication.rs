@@ -76,6 +76,13 @@ impl Receipts {
         self.senders.get(&letter.sender)?.answers.get(&letter.number)
     }
 
+    /// All kept answers, with their messages.
+    pub fn iter(&self) -> impl Iterator<Item = (MessageId, &Bytes)> {
+        self.senders.iter().flat_map(|(&sender, kept)| {
+            kept.answers.iter().map(move |(&number, answer)| (MessageId { sender, number }, answer))
+        })
+    }
+
     /// The last message of a sender that changed something, or zero.
     #[must_use]
     pub fn last(&self, sender: u64) -> u64 {

@@ -34,7 +34,7 @@ pub(crate) const AWAKE_MAX: usize = 120;
 /// How long a message may take when nothing fails any more.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 /// It is above the seeds that `.ci/run` takes from the date.
-const FIRST_RUN_SEED: u64 = 30_000_000_000_000;
+pub(crate) const FIRST_RUN_SEED: u64 = 30_000_000_000_000;
 
 #[derive(Clone)]
 pub(crate) struct World {

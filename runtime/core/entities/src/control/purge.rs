@@ -2,6 +2,7 @@
 //!
 //! It covers all shards, because the log of one has the messages that it sent to the entities of others.
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -20,10 +21,11 @@ use tokio::time::{Instant, sleep};
 use crate::control::local_replicas::LocalReplicas;
 use crate::control::run_merges::RunMerges;
 use crate::control::table_upkeep::TableUpkeep;
-use crate::persistence::erasure::without_erased;
 use crate::persistence::feed_segments::{FEEDS, split_segment};
 use crate::persistence::journal::Journal;
 use crate::persistence::pages::Pages;
+use crate::persistence::record::EntityRecord;
+use crate::persistence::tombstones::SegmentErasures;
 
 /// Outboxes drop delivered messages within this time, and followers get the entries that a snapshot covers.
 const SETTLING: Duration = Duration::from_secs(2);
@@ -148,14 +150,13 @@ async fn snapshot(pages: &Pages, journal: &Replicated<Journal>) -> Result<LogInd
     let names: Vec<String> =
         journal.inspect(|it| it.table().names_in_memory(FEEDS, None).map(str::to_owned).collect());
     for name in &names {
-        let Some(at) = split_segment(name) else { continue };
         // Only the last segment can change meanwhile, until it is full.
         while let Some(was) = journal.inspect(|journal| journal.records().pinned(name).cloned()) {
-            let (whole, was) = pages.on_reader(move || (was.whole(), was)).await.ok_or(STOPPED)?;
-            let whole = whole.map_err(|error| error.to_string())?;
+            let (shard, segment, record) = (journal.clone(), name.clone(), was.clone());
+            let cleared = pages.on_reader(move || cleared_segment(&shard, &segment, &record)).await;
+            let Some(cleared) = cleared.ok_or(STOPPED)?.map_err(|error| error.to_string())? else { break };
             let is_clear = journal.inspect(|journal| {
                 let table = journal.table();
-                let Some(cleared) = without_erased(table, at, &whole) else { return true };
                 let is_same = table.pinned(name).is_some_and(|record| record.is(&was));
                 if is_same {
                     table.put(name, cleared, None);
@@ -168,6 +169,17 @@ async fn snapshot(pages: &Pages, journal: &Replicated<Journal>) -> Result<LogInd
         }
     }
     journal.snapshot().await.map_err(|error| error.to_string())
+}
+
+/// `None` if the segment has no erased entry. Blocks.
+fn cleared_segment(
+    journal: &Replicated<Journal>,
+    name: &str,
+    record: &EntityRecord,
+) -> io::Result<Option<EntityRecord>> {
+    let Some(at) = split_segment(name) else { return Ok(None) };
+    let whole = record.whole()?;
+    journal.inspect(|it| SegmentErasures::look_up(it.table(), at, &whole)).cleared()
 }
 
 async fn extent(store: &Store, machine: MachineId) -> Option<RecoveredLog> {

@@ -25,6 +25,7 @@ use crate::persistence::pages::Pages;
 use crate::persistence::record::EntityRecord;
 use crate::persistence::rows::scan::{RowScan, ScannedRows};
 use crate::persistence::rows::table::UnreadRows;
+use crate::persistence::tombstones::{ErasureTombstone, stored_tombstone};
 use crate::routing::packing::EntityCall;
 
 /// Reads records, stages changes, runs entities and replies. A send is a change.
@@ -239,6 +240,18 @@ pub(crate) fn check_size(bytes: usize, most: usize) -> Result<(), Failed> {
     let reason =
         format!("its events, rows, sends and reminders take {bytes} bytes, and the maximum is {most}");
     Err(Failed::at_limit(Cause::TooLarge, reason))
+}
+
+/// The last committed erasure of an entity.
+pub(crate) fn tombstone_of(
+    turn: &dyn ShardTurn,
+    entity: &str,
+) -> Result<Option<ErasureTombstone>, Unhandled> {
+    // In this order, because tombstones may move out of memory meanwhile.
+    match turn.shard().journal.inspect(|it| ErasureTombstone::in_memory(it.table(), entity)) {
+        None => Ok(turn.record(&stored_tombstone(entity))?.as_ref().and_then(ErasureTombstone::of)),
+        found => Ok(found),
+    }
 }
 
 /// Decodes from a copy, so that a stored part does not keep its whole bundle in memory.

@@ -97,7 +97,6 @@ impl Region {
         self.tenure.replies.unrecorded.erase(entity.as_bytes());
         self.unread_errors.remove(entity);
         self.erased.push((entity.into(), round));
-        self.host.metrics.erasures.inc();
     }
 
     pub(super) fn tick_feeds(&mut self) {

@@ -20,7 +20,7 @@ use crate::routing::packing::EntityCall;
 /// Bytes of records that are read for one bundle. Messages to further entities are sent again.
 const READ_BYTES_MAX: usize = 16 << 20;
 /// The most records that one message needs. They are read whatever their size.
-const READS_MIN: usize = 5;
+const READS_MIN: usize = 6;
 /// Maximum number of records that one call of [`Region::unread`] reads from the page cache.
 const CACHED_READS_MAX: usize = 256;
 /// Maximum number of entities whose messages wait for rows. Further messages that need rows are sent again.

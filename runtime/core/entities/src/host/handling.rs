@@ -134,7 +134,7 @@ impl Region {
     }
 
     /// Puts a message behind those of a parked entity.
-    fn park(&mut self, SideMessage { origin, entity, call }: SideMessage<'_>) -> CallOutcome {
+    pub(super) fn park(&mut self, SideMessage { origin, entity, call }: SideMessage<'_>) -> CallOutcome {
         self.tenure.parked.get_mut(entity).expect("the entity is parked").calls.push((origin, call.clone()));
         CallOutcome::Waiting
     }

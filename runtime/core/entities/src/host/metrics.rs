@@ -52,6 +52,7 @@ struct EntityMetricFamilies {
     transactions: CounterFamily,
     locks: GaugeFamily,
     erasures: CounterFamily,
+    expiries: CounterFamily,
     history_bytes: CounterFamily,
     rebuilds: CounterFamily,
     reruns: CounterFamily,
@@ -72,6 +73,7 @@ pub(crate) struct HostMetrics {
     late_reminders: Gauge,
     pub(crate) hostless_shards: Gauge,
     pub(crate) erasures: Counter,
+    pub(crate) expiries: Counter,
     pub(crate) history_bytes: Counter,
     pub(crate) rebuilds: Counter,
     pub(crate) reruns: Counter,
@@ -144,6 +146,7 @@ impl EntityMetricFamilies {
             workflows: metrics
                 .gauges("synod_workflows", "Workflows in the shards that this node owns, by state"),
             erasures: metrics.counters("synod_entity_erasures", "Erasures of entities on this host"),
+            expiries: metrics.counters("synod_entity_expiries", "Entities that have expired on this host"),
             converted_rows: metrics
                 .counters("synod_entity_converted_rows", "Rows that were moved out of an earlier collection"),
             history_bytes: metrics.counters("synod_entity_history_bytes", "Bytes written to histories"),
@@ -193,6 +196,7 @@ impl HostMetrics {
             late_reminders: families.late_reminders.get_or_create_owned(&labels),
             hostless_shards: families.hostless_shards.get_or_create_owned(&labels),
             erasures: families.erasures.get_or_create_owned(&labels),
+            expiries: families.expiries.get_or_create_owned(&labels),
             converted_rows: families.converted_rows.get_or_create_owned(&labels),
             history_bytes: families.history_bytes.get_or_create_owned(&labels),
             rebuilds: families.rebuilds.get_or_create_owned(&labels),

@@ -27,6 +27,7 @@ pub(crate) mod region_spawner;
 pub(crate) mod reminder_delivery;
 mod reminder_scan;
 mod reminder_timing;
+mod removals;
 pub(crate) mod reply_batch;
 pub(crate) mod resident_entities;
 pub(crate) mod rounds;

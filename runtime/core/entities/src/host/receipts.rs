@@ -11,7 +11,7 @@ use crate::messages::delivery::Retrying;
 use crate::messages::transactions::traffic_of;
 use crate::persistence::call_result::{CallResult, STILL_OPEN};
 use crate::persistence::change::{ShardChange, size_of_all};
-use crate::persistence::erasure::packed_for;
+use crate::persistence::erased_answers::packed_for;
 
 /// A longer answer is not kept for a sender that asks again: it is told that its message took effect.
 const KEPT_BYTES_MAX: usize = 64 << 10;

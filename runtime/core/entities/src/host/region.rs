@@ -238,6 +238,7 @@ impl Region {
             .rows
             .tick(self.tenure.parked.values().flat_map(|it| &it.calls).map(|(origin, _)| origin.id.sender));
         self.tick_feeds();
+        self.tick_removals();
         self.prove_for_watches();
         self.follow_wall_clock();
         self.scan_reminders();

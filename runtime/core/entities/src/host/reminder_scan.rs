@@ -11,12 +11,12 @@ use std::time::Duration;
 use synod_protocols::{LogTime, Timestamp};
 
 use crate::persistence::change::{EntityAction, ShardChange};
-use crate::persistence::erasure::TOMBSTONES;
 use crate::persistence::far_reminders::{FAR_DELAY, FarReminder, is_far};
 use crate::persistence::outbox::later;
 use crate::persistence::side_records::{FAR_REMINDERS, entity_of, split_owner};
 use crate::persistence::table::run_scan::ScanLoss;
 use crate::persistence::table::view::{ScannedRecord, TableView};
+use crate::persistence::tombstones::TOMBSTONES;
 
 /// The time between two scans: a third of the delay from which a reminder is far.
 pub(super) const INTERVAL: Duration = Duration::from_secs(10 * 60);

@@ -13,6 +13,7 @@ impl Region {
     ) -> u64 {
         self.tenure.reminders.note(changes.as_ref());
         self.tenure.indexes.iter().for_each(|indexes| indexes.note(changes.as_ref()));
+        changes.as_ref().iter().for_each(|change| self.count_removal(change));
         self.tenure.backlog.is_urgent = true;
         self.tenure.rows.marks.note(changes.as_ref());
         if let written @ 1.. = written_history_bytes(changes.as_ref()) {

@@ -1,4 +1,4 @@
-//! Messages to an entity that its region handles: those about workflows, those with an idempotency key, live reads, erasures, imports, and the expiry of side records.
+//! Messages to an entity that its region handles: those about workflows, those with an idempotency key, live reads, erasures, imports, and expiries.
 //!
 //! They travel like any other, so they keep their order and take effect once.
 
@@ -12,7 +12,7 @@ use crate::features::workflows::delivery::handle_step_ask;
 use crate::host::receipts::refused;
 use crate::host::region::Region;
 use crate::host::ruled_turn::RuledTurn;
-use crate::messages::erasure::EraseEntity;
+use crate::messages::erasure::{ENTITY_EXPIRY, EraseEntity};
 use crate::messages::gateway::RULED;
 use crate::messages::history::{HISTORY_EXPIRY, HISTORY_REQUEST};
 use crate::messages::idempotency::{KeyedMessage, VISIT};
@@ -23,8 +23,9 @@ use crate::model::kinds::registry::EntityWork;
 use crate::model::turn_failure::Unhandled;
 use crate::operations::erasure::handling::handle_erase;
 use crate::operations::import::patch::patch_work;
-use crate::operations::import::put::put_work;
+use crate::operations::import::put::{put_work, refusal_of};
 use crate::persistence::side_records::{EXPIRE, SideRecord};
+use crate::persistence::tombstones::stored_tombstone;
 use crate::routing::packing::EntityCall;
 
 pub(super) const REQUEST: u32 = number_of(WorkflowRequest::ID);
@@ -46,6 +47,7 @@ impl Region {
             STEP_ASK => |region, message| handle_step_ask(region, message),
             KEYED => |region, message| region.with_keys(|keys, turn| keys.handle(turn, message)),
             ERASE => |region, message| handle_erase(region, message),
+            ENTITY_EXPIRY => Self::handle_expiry,
             PUT_LINES => Self::handle_import,
             LIVE_ASK => Self::handle_live_ask,
             RULED => Self::handle_ruled_call,
@@ -82,13 +84,14 @@ impl Region {
             REQUEST => side_body(call).map(|WorkflowRequest { id, operation, .. }| {
                 let mut names = vec![SideRecord::Open.name(name, &id), SideRecord::Ended.name(name, &id)];
                 if let WorkflowOperation::Start { .. } | WorkflowOperation::StartChild { .. } = operation {
-                    names.push(SideRecord::Uses.name(name, &id));
+                    names.extend([SideRecord::Uses.name(name, &id), stored_tombstone(name)]);
                 }
                 names
             }),
             KEYED | VISIT => {
                 side_body(call).map(|KeyedMessage { key, .. }| vec![SideRecord::Answer.name(name, &key)])
             }
+            ERASE | PUT_LINES => Ok(vec![stored_tombstone(name)]),
             RULED => {
                 let inner =
                     RuledCall::in_body(&call.body).filter(|it| it.message != RULED).ok_or(Cause::Decode);
@@ -134,6 +137,7 @@ impl Region {
         body: &[u8],
     ) -> Result<EntityWork<'static>, Unhandled> {
         self.ensure_awake(entity)?;
+        let refusal = refusal_of(self, entity)?;
         let stored = self
             .tenure
             .residents
@@ -144,9 +148,9 @@ impl Region {
         });
         let put: PutLines = decode(body, usize::MAX).map_err(|_| Cause::Decode)?;
         Ok(EntityWork::Change(if put.patch.is_some() {
-            patch_work(ShardTurn::shard(self), entity, put, present)
+            patch_work(refusal, put, present)
         } else {
-            put_work(ShardTurn::shard(self), entity, put, present.map(|it| it.0))
+            put_work(refusal, put, present.map(|it| it.0))
         }))
     }
 }

@@ -35,6 +35,8 @@ pub(super) struct Tenure {
     pub(super) keys: IdempotencyKeys,
     pub(super) locks: RegionLocks,
     pub(super) transactions: Transactions,
+    /// The kinds of the entities that were deleted or have expired since the last tick.
+    pub(super) removed_kinds: Vec<String>,
 }
 
 impl Tenure {
@@ -54,6 +56,7 @@ impl Tenure {
             keys: IdempotencyKeys::default(),
             locks: RegionLocks::default(),
             transactions: Transactions::default(),
+            removed_kinds: Vec::new(),
         }
     }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use synod_protocols::shard::MessageId;
 
 use crate::persistence::call_result::CallResult;
-use crate::persistence::erasure::{ERASED_ANSWER, data_in};
+use crate::persistence::erased_answers::{ERASED_ANSWER, data_in};
 
 /// Those of one tenure, by sender.
 #[derive(Debug, Default)]

@@ -5,6 +5,7 @@
 pub(crate) mod collections;
 pub(crate) mod entity;
 pub(crate) mod error_answer;
+pub(crate) mod expiry;
 pub(crate) mod kinds;
 pub(crate) mod one_way;
 pub(crate) mod options;

@@ -10,13 +10,13 @@ use synod_cluster::replicated::Replicated;
 use crate::model::turn_rows::RowSource;
 use crate::persistence::annotations::is_counter;
 use crate::persistence::change::{EntityAction, RowUpdate, ShardChange};
-use crate::persistence::erasure::TOMBSTONES;
 use crate::persistence::journal::Journal;
 use crate::persistence::pages::Pages;
 use crate::persistence::rows::keys::{RowSpace, RowSpan};
 use crate::persistence::rows::layer::RowLayer;
 use crate::persistence::rows::scan::{RowScan, ScannedRows};
 use crate::persistence::rows::table::UnreadRows;
+use crate::persistence::tombstones::TOMBSTONES;
 
 /// Maximum number of blocks that a turn reads itself. For further ones it waits, as for those that the system does not have in memory.
 const CACHED_READS_MAX: usize = 64;
@@ -150,8 +150,8 @@ fn scanned_row(change: &ShardChange) -> Option<&RowUpdate> {
     RowSpace::Transactions.strip(key).is_none().then_some(update)
 }
 
-/// The entity that a change deletes or erases.
-fn deleted_by(change: &ShardChange) -> Option<&str> {
+/// The entity that a change deletes, erases or lets expire.
+pub(crate) fn deleted_by(change: &ShardChange) -> Option<&str> {
     match change {
         ShardChange::Entity { name, deed: EntityAction::Delete } if !is_counter(name) => Some(name),
         ShardChange::Entity { name, deed: EntityAction::Forget(_) } => name.strip_prefix(TOMBSTONES),

@@ -13,8 +13,10 @@ use synod_wire::{decode, encode_body};
 
 use crate::persistence::annotations::{count_in, date_in, is_counter, trace_in};
 use crate::persistence::change::{EntityAction, ShardChange, ShardCommand, ShardCommandResult};
-use crate::persistence::erasure::{AT_ERASURE, TOMBSTONES, erase_answers, erase_records};
+use crate::persistence::erased_answers::ErasedAnswers;
+use crate::persistence::erasure::{AT_ERASURE, EXPIRED, erase_records, expire_records};
 use crate::persistence::far_reminders::{FAR_BYTES_MAX, FAR_DELAY, FAR_MARK, FarReminder, far_name, is_far};
+use crate::persistence::id_epochs::{ID_EPOCHS, advance_epoch};
 use crate::persistence::merge_policy::RunLimits;
 use crate::persistence::outbox::{Outbox, OutboxMessage, later};
 use crate::persistence::packed_changes::{PackedChange, read_changes, read_command};
@@ -29,6 +31,7 @@ use crate::persistence::table::runs::TableRuns;
 use crate::persistence::table::slot::SlotUsage;
 use crate::persistence::table::table_file::TableFile;
 use crate::persistence::table::view::TableView;
+use crate::persistence::tombstones::{TOMBSTONE_MARK, TOMBSTONES, store_tombstones};
 
 /// One replica of it.
 pub struct Journal {
@@ -38,6 +41,8 @@ pub struct Journal {
     table: RecordTable,
     rows: RowTable,
     receipts: Receipts,
+    /// Empty between two entries.
+    erased_answers: ErasedAnswers,
     outbox: Outbox,
     /// The time of the last entry on this replica.
     time: LogTime,
@@ -59,6 +64,7 @@ impl Default for Journal {
             table: RecordTable::default(),
             rows: RowTable::default(),
             receipts: Receipts::default(),
+            erased_answers: ErasedAnswers::default(),
             outbox: Outbox::default(),
             time: LogTime::default(),
             far_marked: None,
@@ -134,9 +140,10 @@ impl Journal {
         &mut self.outbox
     }
 
-    /// Applies changes that no log has. Only for a journal that does not run.
+    /// Applies changes as one round. Outside this file, call it only for a journal that does not run.
     pub fn amend(&mut self, at: Applied, changes: Vec<ShardChange>) {
         changes.into_iter().for_each(|change| self.change(at, change));
+        self.erased_answers.replace_in(&mut self.receipts, at.time);
     }
 
     /// The number of shards in its pool. Zero before the first claim.
@@ -184,7 +191,8 @@ impl Journal {
             ShardChange::Arrived(number) => self.outbox.answered(number),
             ShardChange::Row(change) => self.rows.apply(change),
             ShardChange::Answered { letter, first, answer } => {
-                self.receipts.keep(at.time, letter, first, answer)
+                self.erased_answers.note_receipt(letter, &answer);
+                self.receipts.keep(at.time, letter, first, answer);
             }
         }
     }
@@ -196,10 +204,14 @@ impl Journal {
                 self.far_marked = Some(at.time);
                 self.table.save(entity, &at.time.0.to_le_bytes());
             }
+            EntityAction::State(_) if entity == TOMBSTONE_MARK => store_tombstones(&mut self.table),
             EntityAction::State(state) if entity.starts_with(FAR_REMINDERS) => {
                 self.load_reminder(entity, &state)
             }
             EntityAction::State(state) => self.table.save(entity, &state),
+            EntityAction::Keep { for_ms, .. } if entity.starts_with(ID_EPOCHS) => {
+                advance_epoch(&mut self.table, entity, at.time, for_ms);
+            }
             EntityAction::Keep { value, for_ms } => {
                 self.table.put(entity, EntityRecord::of_state(&value), expiry_after(at.time, for_ms));
             }
@@ -218,9 +230,14 @@ impl Journal {
                 self.remind(entity, name, after_ms, posted);
             }
             EntityAction::Forget(time) if entity.starts_with(TOMBSTONES) => {
-                let (entity, erased_ms) = (&entity[TOMBSTONES.len()..], time.parse().unwrap_or_default());
-                erase_records(&mut self.table, &mut self.outbox, entity, erased_ms, at.index);
-                erase_answers(&mut self.receipts, entity, at.time);
+                let entity = &entity[TOMBSTONES.len()..];
+                if time == EXPIRED {
+                    expire_records(&mut self.table, &mut self.outbox, entity);
+                } else {
+                    let erased_ms = time.parse().unwrap_or_default();
+                    erase_records(&mut self.table, &mut self.outbox, entity, erased_ms, at.index);
+                    self.erased_answers.note_erasure(entity);
+                }
                 self.rows.remove_collections(entity);
             }
             EntityAction::Forget(name) => match date_in(entity, &name) {
@@ -334,7 +351,7 @@ impl StateMachine for Journal {
             }
             ShardCommand::Write { tenure, round, changes } => {
                 if self.succession.admit(OwnerEpoch(tenure), round) == Admission::Accepted {
-                    changes.into_iter().for_each(|change| self.change(at, change));
+                    self.amend(at, changes);
                 }
             }
             ShardCommand::Packed { .. } => unreachable!("`apply_encoded` unpacks the commands of the log"),
@@ -358,6 +375,7 @@ impl StateMachine for Journal {
                     PackedChange::Other(change) => self.change(at, change),
                 }
             }
+            self.erased_answers.replace_in(&mut self.receipts, at.time);
         }
         Some(ShardCommandResult::Done)
     }

@@ -5,11 +5,13 @@ mod block_sample;
 pub(crate) mod call_result;
 pub(crate) mod change;
 pub(crate) mod dead_bytes;
+pub(crate) mod erased_answers;
 pub(crate) mod erasure;
 pub(crate) mod far_reminders;
 pub(crate) mod feed_segments;
 mod filter;
 mod framing;
+pub(crate) mod id_epochs;
 pub(crate) mod journal;
 pub(crate) mod key_range;
 pub(crate) mod merge_policy;
@@ -31,3 +33,4 @@ pub(crate) mod starting_state;
 pub(crate) mod table;
 #[cfg(test)]
 mod tests;
+pub(crate) mod tombstones;

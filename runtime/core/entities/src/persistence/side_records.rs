@@ -31,13 +31,19 @@ pub(crate) enum SideRecord {
     Paused,
     /// The answer to a message with an idempotency key.
     Answer,
-    /// How many workflows of an id have had keys for calls or children. It never expires, and needs format level 3.
+    /// How many workflows of an id have had keys for calls or children. It stays until the [epoch](super::id_epochs) of its kind advances.
     Uses,
 }
 
 impl SideRecord {
     pub(crate) const ALL: [Self; 6] =
         [Self::Open, Self::Ended, Self::Runnable, Self::Paused, Self::Answer, Self::Uses];
+    /// Those that go when their entity expires.
+    pub(crate) const OF_WORKFLOWS: [Self; 4] = [Self::Open, Self::Ended, Self::Runnable, Self::Paused];
+
+    pub(crate) fn of(record: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|side| record.starts_with(side.prefix()))
+    }
 
     /// How the names of these records begin.
     pub(crate) const fn prefix(self) -> &'static str {
@@ -69,11 +75,14 @@ pub(crate) fn split_owner(record: &str) -> (&str, &str) {
 
 /// The entity of a side record. Any other name stays as it is.
 pub(crate) fn entity_of(name: &str) -> &str {
-    if SideRecord::ALL.iter().any(|side| name.starts_with(side.prefix())) {
-        split_owner(name).0
-    } else {
-        name
-    }
+    SideRecord::of(name).map_or(name, |_| split_owner(name).0)
+}
+
+/// The entity of a side record or a far reminder.
+pub(crate) fn owning_entity(record: &str) -> Option<&str> {
+    let is_owned =
+        record.starts_with("#:") && (record.starts_with(FAR_REMINDERS) || SideRecord::of(record).is_some());
+    is_owned.then(|| entity_of(split_owner(record).0))
 }
 
 /// Stores a record that expires without a reminder, and so takes no memory once it is merged.

@@ -14,7 +14,6 @@ use synod_protocols::shard::{OwnershipHistory, Receipts};
 use synod_storage::{OlderRuns, RunPieces, RunStream, SnapshotFile};
 use synod_wire::{Form, decode, encode, encode_body};
 
-use crate::persistence::erasure::without_erased;
 use crate::persistence::feed_segments::split_segment;
 use crate::persistence::framing::{invalid, read_part, write_part};
 use crate::persistence::outbox::{Outbox, ReminderNotes};
@@ -29,6 +28,7 @@ use crate::persistence::table::format::TableRow;
 use crate::persistence::table::runs::TableRuns;
 use crate::persistence::table::table_file::TableFile;
 use crate::persistence::table::view::{ScanVisitor, TableView};
+use crate::persistence::tombstones::SegmentErasures;
 
 /// A piece of a snapshot ends after the record that takes it beyond this size.
 const PIECE_BYTES: usize = 128 << 10;
@@ -119,7 +119,9 @@ impl FrozenJournal {
             let (name, effect, expiry) = (found.name, found.effect, found.expiry);
             if let Some(at) = split_segment(name) {
                 let record = found.record()?;
-                let cleared = without_erased(&self.table, at, &record);
+                let on_fault = |fault| self.salvage.as_ref().map(drop).ok_or(fault);
+                let cleared =
+                    SegmentErasures::look_up(&self.table, at, &record).cleared_despite(&on_fault)?;
                 TableRow { name, effect, expiry, parts: cleared.unwrap_or(record).bytes() }
                     .write(&mut piece)?;
             } else {

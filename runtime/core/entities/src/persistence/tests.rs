@@ -14,8 +14,9 @@ use synod_storage::{Disk, RecoverError};
 
 use self::replica::{MACHINE, Replica};
 use crate::persistence::change::{EntityAction, RowUpdate, ShardChange};
-use crate::persistence::erasure::erasure_of;
+use crate::persistence::erasure::{erasure_of, expiry_of};
 use crate::persistence::feed_segments::segment_name;
+use crate::persistence::id_epochs::note_of_removals;
 use crate::persistence::journal::Journal;
 use crate::persistence::merge_policy::RunLimits;
 use crate::persistence::paging::next_batch;
@@ -57,7 +58,7 @@ fn clear(entity: &str, number: u8) -> ShardChange {
 
 fn draw_changes(rng: &mut Prng, entity: &str, number: u8) -> Vec<ShardChange> {
     let (segment, pinned) = (segment_name("f", rng.below(3)), RowSpace::Transactions.key(&[&[number % 3]]));
-    match rng.below(32) {
+    match rng.below(37) {
         0..7 => vec![event(entity, number, 3)],
         7 => vec![act(entity, EntityAction::State(vec![number].into()))],
         8..10 => vec![act(entity, EntityAction::Delete)],
@@ -69,6 +70,12 @@ fn draw_changes(rng: &mut Prng, entity: &str, number: u8) -> Vec<ShardChange> {
         27 => vec![RowUpdate::Put { key: pinned, value: vec![number].into() }.into()],
         28 => vec![RowUpdate::Remove(pinned).into()],
         29 => vec![act(&segment, EntityAction::Delete)],
+        32 => vec![expiry_of(entity)],
+        33 => vec![note_of_removals("k", 0)],
+        34..37 => {
+            let side = rng.pick(&[SideRecord::Open, SideRecord::Uses]).unwrap();
+            vec![act(&side.name(entity, &(number % 2).to_string()), EntityAction::State(vec![number].into()))]
+        }
         _ => vec![
             act(&segment, EntityAction::Delete),
             event(&segment, number + 1, 9_000 * rng.between(1, 2) as usize),

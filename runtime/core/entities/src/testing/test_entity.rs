@@ -22,6 +22,7 @@ use crate::features::transactions::include::OUTSIDE_TRANSACTION;
 use crate::host::resident_entities::Resident;
 use crate::host::saving::Saving;
 use crate::host::turn::run_turn;
+use crate::messages::erasure::ENTITY_EXPIRY;
 use crate::model::collections::collection::Collection;
 use crate::model::entity::{Entity, EntityTurn, Receive};
 use crate::model::kinds::index_definition::EntityIndex;
@@ -33,6 +34,7 @@ use crate::model::turn_failure::Unhandled;
 use crate::model::turn_rows::TurnRows;
 use crate::model::typed::{EntityKind, HostedEntity, collections_of};
 use crate::model::unique_ids::UniqueIds;
+use crate::model::workflow_steps::context::run_change;
 use crate::naming::keys::decoding::decode_key;
 use crate::persistence::annotations::set_count;
 use crate::persistence::change::{EntityAction, ShardChange, ShardCommand};
@@ -259,7 +261,14 @@ impl<E: Entity> TestEntity<E> {
         loop {
             let first = |kit: &Self| kit.due().next().map(|(number, posted)| (number, posted.clone()));
             while let Some((number, reminder)) = first(self) {
-                self.handle(reminder.message, &reminder.body)?;
+                if reminder.message == ENTITY_EXPIRY {
+                    let delete = |state: &mut dyn Any, turn: &mut _| {
+                        run_change::<E, ()>(|it| it.delete(), true, state, turn)
+                    };
+                    self.run(EntityWork::Change(Box::new(delete)))?;
+                } else {
+                    self.handle(reminder.message, &reminder.body)?;
+                }
                 self.write(vec![ShardChange::Arrived(number)]);
                 at_once += 1;
             }

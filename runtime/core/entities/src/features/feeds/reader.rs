@@ -21,13 +21,13 @@ use crate::messages::feeds::{EncodedChange, EncodedEntry, ResetReason};
 use crate::model::kinds::registry::Kinds;
 use crate::model::turn_failure::TurnRefusal;
 use crate::persistence::annotations::{count_in, counter_of};
-use crate::persistence::erasure::without_erased;
 use crate::persistence::feed_segments::{is_erased, length_of, segment_name, segments_of, span_of};
 use crate::persistence::journal::Journal;
 use crate::persistence::pages::Pages;
 use crate::persistence::record::EntityRecord;
 use crate::persistence::table::format::rank_of;
 use crate::persistence::table::view::TableView;
+use crate::persistence::tombstones::{SegmentErasures, stores_tombstones};
 
 /// A batch takes no further segment, or no further state, once these have so many bytes.
 const BATCH_BYTES: u64 = 256 << 10;
@@ -128,7 +128,10 @@ impl FeedReader {
         most: usize,
     ) -> Result<Option<EncodedBatch>, FeedFailure> {
         let extract = self.journal.inspect(|it| self.extract(it, after)).ok_or(FeedFailure::NotOwner)?;
-        if extract.table.is_none() && extract.segments.iter().all(|(_, record)| record.paged_bytes() == 0) {
+        let reads_tombstones =
+            !extract.segments.is_empty() && self.journal.inspect(|it| stores_tombstones(it.table()));
+        let has_pages = extract.segments.iter().any(|(_, record)| record.paged_bytes() > 0);
+        if extract.table.is_none() && !has_pages && !reads_tombstones {
             return self.batch_of(extract, most);
         }
         // Reading pages blocks, and replaying events may take long.
@@ -217,9 +220,10 @@ impl FeedReader {
         let copied = from.copied.as_deref().map(rank);
         for (segment, record) in segments {
             let (record, mut position) = (whole(&record)?, segment);
-            let cleared =
-                self.journal.inspect(|it| without_erased(it.table(), (&self.kind, position), &record));
-            let record = cleared.unwrap_or(record);
+            let erasures = self
+                .journal
+                .inspect(|it| SegmentErasures::look_up(it.table(), (&self.kind, position), &record));
+            let record = erasures.cleared().map_err(unreadable)?.unwrap_or(record);
             for stored in record.read().1 {
                 let start = position;
                 position += span_of(stored);

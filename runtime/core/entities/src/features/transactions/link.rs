@@ -31,6 +31,7 @@ use crate::model::unique_ids::TurnIds;
 use crate::naming::placement_key::shard_of;
 use crate::persistence::change::size_of_all;
 use crate::persistence::side_records::SideRecord;
+use crate::persistence::tombstones::stored_tombstone;
 
 /// Maximum size of the intents of a shard, beside the last one.
 const INTENTS_BYTES_MAX: usize = 32 << 20;
@@ -187,11 +188,7 @@ impl ChainLink {
         self.chain.answers.truncate(answered);
         self.cold = is_cold.then_some(cold);
         // An entity whose turn is undone may have to wait for a round or for its record.
-        if is_cold || !turn.fetch(&self.claim.entities, &self.records) {
-            Err(LinkObstacle::Wait)
-        } else {
-            Ok(())
-        }
+        if is_cold || !self.fetch(turn) { Err(LinkObstacle::Wait) } else { Ok(()) }
     }
 
     fn admit(&self, turn: &mut dyn LinkTurn, intents_bytes: usize) -> Result<(), LinkObstacle> {
@@ -241,8 +238,16 @@ impl ChainLink {
         if claim.takes_locks && !has_room_for_intent(turn, intents_bytes) {
             return stop(&calls[0], Cause::MailboxFull);
         }
-        let is_ready = !is_blocked && turn.fetch(&claim.entities, &self.records);
+        let is_ready = !is_blocked && self.fetch(turn);
         if is_ready { Ok(()) } else { Err(LinkObstacle::Wait) }
+    }
+
+    /// Says whether memory has the records that its calls need. An import reads the tombstone of its entity.
+    fn fetch(&self, turn: &mut dyn LinkTurn) -> bool {
+        let imports = self.calls.iter().filter(|call| call.message == PUT_LINES);
+        let tombstones = Vec::from_iter(imports.map(|call| stored_tombstone(&call.entity)));
+        turn.fetch(&self.claim.entities, &self.records)
+            && (tombstones.is_empty() || turn.fetch(&[], &tombstones))
     }
 
     /// The chain goes on with the refusal, so a retry in another order still finds its answers.

@@ -77,7 +77,7 @@ pub(crate) struct Executions {
     /// Those that were paused when the tenure began, until their reason is read.
     pub(super) paused: BTreeSet<WorkflowName>,
     /// Erased entities whose workflows the journal still has, each with the round of the erasure.
-    erased: Vec<(String, u64)>,
+    erased: BTreeMap<String, u64>,
     pub(super) is_reading: bool,
     pub(super) waiters: BTreeMap<WorkflowName, Vec<oneshot::Sender<WorkflowEnd>>>,
 }
@@ -106,7 +106,7 @@ impl Executions {
             unread,
             locked,
             paused: BTreeSet::new(),
-            erased: Vec::new(),
+            erased: BTreeMap::new(),
             is_reading: false,
             waiters,
         }
@@ -153,21 +153,25 @@ impl Executions {
         self.unsettled.insert((round, execution.name.clone()));
     }
 
-    /// Drops the workflows of an entity that this round erases.
+    /// Drops the workflows of an entity that this round erases, or lets expire.
     pub(crate) fn erase(&mut self, entity: &str, round: u64) {
-        self.by_name.retain(|name, _| name.entity() != entity);
+        self.by_name
+            .extract_if(WorkflowName::range_of(entity), |name, _| name.entity() == entity)
+            .for_each(drop);
         self.parked.erase(entity);
-        self.erased.push((entity.to_owned(), round));
+        self.erased.insert(entity.to_owned(), round);
     }
 
     pub(super) fn is_erased(&self, name: &WorkflowName) -> bool {
-        self.erased.iter().any(|(entity, _)| entity == name.entity())
+        self.erased.contains_key(name.entity())
     }
 
     /// Ends the waits for workflows whose erasure is committed. Their callers then find nothing.
     pub(super) fn settle_erasures(&mut self, is_settled: impl Fn(u64) -> bool) {
-        for (entity, _) in self.erased.extract_if(.., |(_, round)| is_settled(*round)) {
-            self.waiters.retain(|name, _| name.entity() != entity);
+        for (entity, _) in self.erased.extract_if(.., |_, round| is_settled(*round)) {
+            self.waiters
+                .extract_if(WorkflowName::range_of(&entity), |name, _| name.entity() == entity)
+                .for_each(drop);
         }
     }
 

@@ -51,9 +51,8 @@ impl ParkedWorkflows {
     }
 
     pub(super) fn erase(&mut self, entity: &str) {
-        let (first, prefix) = (WorkflowName::new(entity, ""), [entity, "\n"].concat());
-        let names = self.by_name.range(first..).map(|(name, _)| name);
-        let own = names.take_while(|name| name.starts_with(&prefix)).filter(|name| name.entity() == entity);
+        let names = self.by_name.range(WorkflowName::range_of(entity)).map(|(name, _)| name);
+        let own = names.filter(|name| name.entity() == entity);
         own.cloned().collect::<Vec<_>>().iter().for_each(|name| self.forget(name));
     }
 

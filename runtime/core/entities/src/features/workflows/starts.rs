@@ -1,11 +1,13 @@
 //! Starts a workflow: admits it within its caller's share, and fixes its rules and its keys.
 
+use std::num::NonZeroU64;
+
 use synod_actors::actor::CallerShare;
 use synod_protocols::Outcome;
 use synod_telemetry::TraceContext;
 use synod_wire::error::Cause;
 
-use crate::features::shard_turn::ShardTurn;
+use crate::features::shard_turn::{ShardTurn, tombstone_of};
 use crate::features::workflows::execution::{Execution, ExecutionEnv};
 use crate::features::workflows::executions::Executions;
 use crate::limits::caller_shares::{KEPT_ADVICE, KeptShares, OVER_SHARE};
@@ -18,7 +20,7 @@ use crate::model::workflow_steps::error::StepError;
 use crate::model::workflow_steps::history::{RunRecord, UnobservedStarts, WorkflowEnd, WorkflowHistory};
 use crate::model::workflow_steps::name::{IdGeneration, WorkflowName};
 use crate::persistence::annotations::count_in;
-use crate::persistence::erasure::ErasureTombstone;
+use crate::persistence::id_epochs::IdEpoch;
 use crate::persistence::side_records::SideRecord;
 
 /// Maximum number of a shard's workflows in memory. A further start is refused.
@@ -119,7 +121,8 @@ fn start(
 /// The journal has the count: an id is free only after its result has expired there.
 fn generation_of(turn: &dyn ShardTurn, name: &WorkflowName) -> Result<IdGeneration, Unhandled> {
     let uses = turn.record(&name.record(SideRecord::Uses))?.as_ref().map_or(0, count_in);
-    let erasure = turn.shard().journal.inspect(|it| ErasureTombstone::find(it.table(), name.entity()));
-    let erased_ms = erasure.map_or(0, |it| it.erased_ms);
-    Ok(IdGeneration { uses, erased_ms })
+    let erased_ms = tombstone_of(turn, name.entity())?.map_or(0, |it| it.erased_ms);
+    // After the count, which an advance of the epoch drops.
+    let epoch = turn.shard().journal.inspect(|it| IdEpoch::find(it.table(), name.kind()));
+    Ok(IdGeneration { uses, erased_ms, epoch: epoch.and_then(|it| NonZeroU64::new(it.number)) })
 }

@@ -1,5 +1,7 @@
 //! The name of a workflow, and the side records that belong to it.
 
+use std::num::NonZeroU64;
+use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -19,6 +21,9 @@ pub(crate) struct IdGeneration {
     pub(crate) uses: u64,
     /// The time of the entity's last erasure, which has removed that count. Zero for none.
     pub(crate) erased_ms: u64,
+    /// How often the shard has dropped those counts for the whole kind.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) epoch: Option<NonZeroU64>,
 }
 
 impl WorkflowName {
@@ -31,6 +36,11 @@ impl WorkflowName {
     pub(crate) fn of_record(record: &str) -> Self {
         let (entity, id) = split_owner(record);
         Self::new(entity, id)
+    }
+
+    /// It has all workflows of an entity, and those of entities whose ids continue its id with a line feed.
+    pub(crate) fn range_of(entity: &str) -> Range<Self> {
+        Self::new(entity, "")..Self([entity, "\u{b}"].concat().into())
     }
 
     pub(crate) fn entity(&self) -> &str {
@@ -47,10 +57,6 @@ impl WorkflowName {
         str::from_utf8(key).expect("the key ends before a colon")
     }
 
-    pub(crate) fn starts_with(&self, prefix: &str) -> bool {
-        self.0.starts_with(prefix)
-    }
-
     pub(crate) fn id(&self) -> &str {
         self.parts().1
     }
@@ -61,9 +67,10 @@ impl WorkflowName {
 
     /// The idempotency key of a step: 128 bits of SHA-256, so that no caller can choose an id with the key of another.
     pub(crate) fn key(&self, generation: Option<IdGeneration>, run: u32, step: &str) -> String {
-        let IdGeneration { uses, erased_ms } = generation.unwrap_or_default();
+        let IdGeneration { uses, erased_ms, epoch } = generation.unwrap_or_default();
         // No step's name has a tab.
         let run = match run {
+            _ if let Some(epoch) = epoch => format!("\t{run}\t{uses}\t{erased_ms}\t{epoch}"),
             _ if uses > 0 || erased_ms > 0 => format!("\t{run}\t{uses}\t{erased_ms}"),
             0 => String::new(),
             _ => format!("\t{run}"),

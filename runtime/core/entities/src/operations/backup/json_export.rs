@@ -30,9 +30,9 @@ use crate::naming::keys::json::key_to_json;
 use crate::naming::pool::PoolName;
 use crate::operations::backup::seen_values::SeenValues;
 use crate::operations::backup::walk::{BackupItem, BackupRow, walk_backup};
-use crate::persistence::erasure::TOMBSTONES;
 use crate::persistence::record::EntityRecord;
 use crate::persistence::side_records::{EXPIRE, SideRecord, entity_of};
+use crate::persistence::tombstones::erased_entity;
 
 const EXAMPLES_MAX: usize = 10;
 /// Ends the name of a missing item that does not belong to entities, and so is no loss for an import.
@@ -282,7 +282,7 @@ impl JsonExport<'_> {
             BackupItem::Reminder(message) => self.leave_out_of(&message.to, "reminders"),
             BackupItem::Intent => self.leave_out("parts of open transactions"),
             BackupItem::Other(name) => {
-                if let Some(entity) = name.strip_prefix(TOMBSTONES) {
+                if let Some(entity) = erased_entity(name) {
                     self.leave_out_of(entity, "erasures");
                 }
                 for (side, what) in [

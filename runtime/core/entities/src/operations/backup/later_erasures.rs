@@ -14,7 +14,6 @@ use synod_cluster::schema_rows::{SchemaRows, unique_owners};
 use synod_protocols::LogIndex;
 use synod_protocols::log::{Body, Entry};
 use synod_wire::address::stable_hash;
-use synod_wire::decode;
 
 use crate::features::indexes::layout::{CLAIMS, IndexRows};
 use crate::features::indexes::upkeep::stored_index_removal;
@@ -26,11 +25,12 @@ use crate::naming::pool::PoolName;
 use crate::operations::backup::export::read_head;
 use crate::operations::backup::withdrawal::{is_one_way, withdraw_messages};
 use crate::persistence::change::{EntityAction, ShardChange, ShardCommand};
-use crate::persistence::erasure::{ErasureTombstone, TOMBSTONES, erasure_of};
+use crate::persistence::erasure::{EXPIRED, erasure_of};
 use crate::persistence::journal::Journal;
 use crate::persistence::outbox::OutboxMessage;
 use crate::persistence::packed_changes::read_command;
 use crate::persistence::sequential::{JournalEntry, read_journal};
+use crate::persistence::tombstones::{ErasureTombstone, TOMBSTONES, erased_entity};
 
 #[derive(Default)]
 pub struct LaterErasures {
@@ -73,6 +73,7 @@ impl LaterErasures {
         for change in changes {
             if let ShardChange::Entity { name, deed: EntityAction::Forget(time) } = change
                 && let Some(entity) = name.strip_prefix(TOMBSTONES)
+                && time != EXPIRED
             {
                 let erased_ms = time.parse().map_err(io::Error::other)?;
                 self.add(entity, LaterErasure { pool: pool.clone(), erased_ms, follows_point });
@@ -86,11 +87,10 @@ impl LaterErasures {
         let (position, _) = read_head(section)?;
         read_journal(&mut BufReader::new(section), &mut |entry| {
             let JournalEntry::Record(row) = entry else { return Ok(()) };
-            let Some(entity) = row.name.strip_prefix(TOMBSTONES) else { return Ok(()) };
-            let record = row.record()?;
-            let stored = record.read().0.unwrap_or_default();
-            let tombstone: ErasureTombstone = decode(stored, usize::MAX).map_err(io::Error::other)?;
-            let erased_ms = tombstone.erased_ms;
+            let Some(entity) = erased_entity(row.name) else { return Ok(()) };
+            let tombstone = ErasureTombstone::of(&row.record()?);
+            let erased_ms =
+                tombstone.ok_or_else(|| io::Error::other("a later version wrote an erasure"))?.erased_ms;
             self.add(entity, LaterErasure { pool: pool.clone(), erased_ms, follows_point: false });
             Ok(())
         })?;
@@ -121,7 +121,7 @@ impl LaterErasures {
         let mut erased = BTreeSet::new();
         for entity in self.take_names(pool, shard, journal.shards()) {
             let erasure = &self.entities[&entity];
-            if !erasure.is_missing_in(journal, &entity) {
+            if !erasure.is_missing_in(journal, &entity)? {
                 continue;
             }
             let mut changes = vec![erasure_of(&entity, erasure.erased_ms)];
@@ -177,9 +177,9 @@ impl LaterErasures {
 
 impl LaterErasure {
     /// Otherwise the entity was erased before the point, and keeps what it has stored since then.
-    fn is_missing_in(&self, journal: &Journal, entity: &str) -> bool {
-        ErasureTombstone::find(journal.records(), entity).is_none_or(|last| {
+    fn is_missing_in(&self, journal: &Journal, entity: &str) -> io::Result<bool> {
+        Ok(ErasureTombstone::read(journal.records(), entity)?.is_none_or(|last| {
             last.erased_ms < self.erased_ms || (self.follows_point && last.erased_ms != self.erased_ms)
-        })
+        }))
     }
 }

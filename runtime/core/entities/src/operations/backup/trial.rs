@@ -10,6 +10,7 @@ use synod_storage::BackupFault;
 use synod_wire::{WireId, check_names, decode};
 
 use crate::features::workflows::dry_run::dry_run;
+use crate::messages::erasure::ENTITY_EXPIRY;
 use crate::messages::history::HISTORY_EXPIRY;
 use crate::messages::transactions::{DECIDE, PREPARE, PREPARE_LAST, TRANSACT_STEP};
 use crate::messages::unique_values::CHANGE_CLAIM;
@@ -109,6 +110,7 @@ fn try_message(kinds: &Kinds, OutboxMessage { to, message, body }: &OutboxMessag
     // Another pool may have the kind.
     let Some(kind) = kinds.find(kind_of(to)) else { return };
     let (number, body) = match *message {
+        ENTITY_EXPIRY => return,
         EXPIRY | HISTORY_EXPIRY | CHANGE_CLAIM | TRANSACT_STEP | PREPARE | PREPARE_LAST | DECIDE => return,
         REQUEST => return try_start(kinds, to, body, trial),
         STEP_ASK => {

@@ -9,12 +9,12 @@ use synod_cluster::schema_rows::unique_owners;
 use crate::features::indexes::layout::{CLAIMS, IndexRows};
 use crate::naming::placement_key::shard_of;
 use crate::naming::pool::PoolName;
-use crate::persistence::erasure::{LAST, TOMBSTONES};
 use crate::persistence::far_reminders::FAR_MARK;
 use crate::persistence::feed_segments::FEEDS;
 use crate::persistence::rows::keys::RowSpace;
 use crate::persistence::sequential::JournalEntry;
 use crate::persistence::side_records::{FAR_REMINDERS, entity_of, split_owner};
+use crate::persistence::tombstones::{LAST, erased_entity};
 
 pub(super) struct PoolDivision {
     pub(super) name: PoolName,
@@ -76,14 +76,14 @@ impl PoolDivision {
     }
 }
 
-/// The names of the marks of collections continue [`FAR_MARK`].
+/// The names of the marks of collections and tombstones, and of the epochs of kinds, continue [`FAR_MARK`].
 fn is_shared(record: &str) -> bool {
     record == LAST || record.starts_with(FAR_MARK) || record.starts_with("#:o/")
 }
 
 fn owner_of(record: &str) -> Option<&str> {
     let owner = if record.starts_with(FAR_REMINDERS) { split_owner(record).0 } else { record };
-    let owner = entity_of(owner.strip_prefix(TOMBSTONES).unwrap_or(owner));
+    let owner = entity_of(erased_entity(owner).unwrap_or(owner));
     (!owner.starts_with("#:")).then(|| owner.strip_prefix('#').unwrap_or(owner))
 }
 
@@ -93,11 +93,13 @@ mod tests {
     use crate::persistence::annotations::counter_of;
     use crate::persistence::far_reminders::far_name;
     use crate::persistence::side_records::SideRecord;
+    use crate::persistence::tombstones::{TOMBSTONES, stored_tombstone};
 
     #[test]
     fn each_record_follows_its_entity_and_an_unknown_one_has_none() {
         let entity = "cart/a\n#b/c";
         let mut records = vec![entity.to_owned(), counter_of(entity), [TOMBSTONES, entity].concat()];
+        records.push(stored_tombstone(entity));
         records.extend(SideRecord::ALL.map(|side| side.name(entity, "x/y")));
         records.extend(far_name(entity, "due"));
         records.extend(far_name(&SideRecord::Open.name(entity, "flow"), "timer"));

@@ -11,7 +11,6 @@ use synod_wire::{Input, StoredJson};
 
 use crate::features::history::declaration::{BASE_WARNING, DeclaredHistory};
 use crate::features::history::layout::span_without_history;
-use crate::features::shard_turn::ShardContext;
 use crate::messages::import::{LineOutcome, PatchMode, PutLines};
 use crate::model::collections::compatibility::mark_key;
 use crate::model::collections::stored_form::split_row_key;
@@ -24,7 +23,7 @@ use crate::operations::import::difference::{PresentValue, ShownChanges, sorted_t
 use crate::operations::import::line::{
     LineTarget, LineValue, declared_kind, event_number, key_of_line, read_line,
 };
-use crate::operations::import::put::{put_state, refusal_of};
+use crate::operations::import::put::put_state;
 use crate::persistence::change::RowUpdate;
 use crate::persistence::rows::keys::RowSpan;
 use crate::persistence::rows::scan::RowScan;
@@ -49,12 +48,10 @@ struct PatchPlan<'a> {
 
 /// `stored` is the encoded state of a stored entity, with a field of it that this program lacks.
 pub(crate) fn patch_work(
-    shard: ShardContext<'_>,
-    entity: &str,
+    refusal: Option<&'static str>,
     put: PutLines,
     stored: Option<(Bytes, Option<String>)>,
 ) -> ChangeFn {
-    let refusal = refusal_of(shard, entity);
     Box::new(move |state: &mut dyn Any, turn: &mut EntityTurn| {
         let (mode, expected) = put.patch.as_ref().ok_or(Cause::Decode)?;
         let settings = turn.settings.clone();

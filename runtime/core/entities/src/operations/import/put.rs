@@ -7,7 +7,7 @@ use synod_actors::entity_name::kind_of;
 use synod_wire::error::Cause;
 use synod_wire::{Input, encode_named};
 
-use crate::features::shard_turn::ShardContext;
+use crate::features::shard_turn::{ShardTurn, tombstone_of};
 use crate::messages::import::{LineOutcome, PutLines};
 use crate::messages::unique_values::claim_of_value;
 use crate::model::collections::compatibility::mark_key;
@@ -16,22 +16,16 @@ use crate::model::entity::{EntityTurn, encoded};
 use crate::model::kinds::unique_definition::UniqueDefinition;
 use crate::model::state_version::VersionTypes;
 use crate::model::stored_schema::declared::CollectionDefinition;
+use crate::model::turn_failure::Unhandled;
 use crate::model::turn_rows::RowFault;
 use crate::model::workflow_steps::pending::ChangeFn;
 use crate::operations::import::line::{LineTarget, LineValue, declared_kind, event_number, read_line};
 use crate::operations::import::omitted_fields::first_reset;
 use crate::persistence::change::{EntityAction, RowUpdate};
-use crate::persistence::erasure::ErasureTombstone;
 use crate::persistence::rows::scan::RowScan;
 
 /// `present` is the encoded state, if the entity is stored.
-pub(crate) fn put_work(
-    shard: ShardContext<'_>,
-    entity: &str,
-    put: PutLines,
-    present: Option<Bytes>,
-) -> ChangeFn {
-    let refusal = refusal_of(shard, entity);
+pub(crate) fn put_work(refusal: Option<&'static str>, put: PutLines, present: Option<Bytes>) -> ChangeFn {
     Box::new(move |state: &mut dyn Any, turn: &mut EntityTurn| {
         let (settings, mut outcomes) = (turn.settings.clone(), Vec::new());
         for text in &put.lines {
@@ -70,9 +64,8 @@ pub(crate) fn put_work(
 }
 
 /// Why an entity takes no lines at all.
-pub(super) fn refusal_of(shard: ShardContext<'_>, entity: &str) -> Option<&'static str> {
-    let is_erased = shard.journal.inspect(|it| ErasureTombstone::find(it.table(), entity)).is_some();
-    is_erased.then_some("its id was erased")
+pub(crate) fn refusal_of(turn: &dyn ShardTurn, entity: &str) -> Result<Option<&'static str>, Unhandled> {
+    Ok(tombstone_of(turn, entity)?.map(|_| "its id was erased"))
 }
 
 /// Why a value does not replace the present one.

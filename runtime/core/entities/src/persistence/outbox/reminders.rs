@@ -1,5 +1,6 @@
 //! Sets, cancels and fires the reminders of a shard. A reminder fires when the log's time reaches it, and is then a message of the outbox.
 
+use bytes::Bytes;
 use synod_protocols::LogTime;
 
 use crate::persistence::outbox::{Outbox, OutboxMessage, ReminderKey};
@@ -49,6 +50,8 @@ impl Outbox {
         let key = (entity.to_owned(), name.to_owned());
         if let Some(number) = self.notes.standing.remove(&key) {
             self.notes.fired.insert(number, None);
+            // Nobody reads it any more, and an erasure would have to search for it.
+            self.replace_body(number, Bytes::new());
         }
         self.notes.dates.remove(&key);
         if let Some((due, _)) = self.reminders.remove(&key) {
@@ -64,16 +67,6 @@ impl Outbox {
         let sent = self.notes.standing.range(&from..).map(|(key, _)| key).take_while(is_its);
         let names: Vec<String> = set.chain(sent).map(|(_, name)| name.clone()).collect();
         names.iter().for_each(|name| self.forget(entity, name));
-    }
-
-    /// Forgets all reminders of an entity, and empties those that were sent already.
-    pub(crate) fn erase_reminders(&mut self, entity: &str) {
-        self.forget_all(entity);
-        for number in self.notes.fired.keys() {
-            if let Some(posted) = self.sent.get_mut(number).filter(|posted| posted.to == entity) {
-                self.bytes -= std::mem::take(&mut posted.body).len();
-            }
-        }
     }
 
     /// Sends a copy of a reminder's message, if there is such a reminder.

@@ -7,11 +7,12 @@ use std::borrow::Cow;
 use std::io::{self, BufRead};
 use std::num::NonZeroU64;
 
+use synod_actors::entity_name::kind_of;
 use synod_wire::address::stable_hash;
 
 use crate::persistence::framing::{invalid, read_part, write_part};
 use crate::persistence::record::{EntityRecord, take_part};
-use crate::persistence::side_records::{FAR_REMINDERS, SideRecord, entity_of, split_owner};
+use crate::persistence::side_records::{FAR_REMINDERS, SideRecord, owning_entity, split_owner};
 
 /// Records are sorted by bucket, then by name. The offsets of feeds depend on this order.
 pub(super) const BUCKETS: usize = 64;
@@ -27,6 +28,9 @@ const APPENDS: [u8; 4] = (u32::MAX - 2).to_le_bytes();
 const REMOVES: [u8; 4] = (u32::MAX - 3).to_le_bytes();
 /// A record without state and events. Appended events follow these bytes.
 pub(super) const NO_PARTS: &[u8] = &u32::MAX.to_le_bytes();
+
+/// Precedes the name of an entity that has expired, in its tombstone as an owner.
+pub(super) const EXPIRED_OWNERS: &str = "#:z/";
 
 /// The log time in nanoseconds from which a record is absent, if there is one.
 pub(crate) type RecordExpiry = Option<NonZeroU64>;
@@ -178,7 +182,7 @@ pub(crate) fn bucket_of(name: &str) -> usize {
 }
 
 /// Whether memory always has the record, because entries or the start of a tenure read it: those of feeds and their offsets,
-/// the marks of paused and runnable workflows and of far reminders, and erasures. Its value may be paged out.
+/// the marks of paused and runnable workflows and of far reminders, and the erasures of release 0.4.0. Its value may be paged out.
 pub(super) const fn is_pinned(name: &str) -> bool {
     is_pinned_bytes(name.as_bytes())
 }
@@ -196,11 +200,20 @@ pub(super) fn is_full_segment(name: &str, length: usize) -> bool {
     length as u64 >= 4 + SEGMENT_BYTES && name.starts_with("#:f/")
 }
 
-/// Whether the tombstone of an owner hides this record. That names an entity, or an owner behind the prefix of far reminders.
+/// Whether the tombstone of an owner hides this record.
+///
+/// A tombstone names an erased entity, an expired one, an owner behind the prefix of far reminders, or a kind behind that of used ids.
 pub(super) fn has_erased_owner(name: &str, is_erased: &dyn Fn(&str) -> bool) -> bool {
-    if name.starts_with(FAR_REMINDERS) {
-        let owner = split_owner(name).0;
-        return is_erased(entity_of(owner)) || is_erased(&name[..FAR_REMINDERS.len() + owner.len()]);
-    }
-    SideRecord::ALL.iter().any(|side| name.starts_with(side.prefix())) && is_erased(split_owner(name).0)
+    let Some(entity) = owning_entity(name) else { return false };
+    let has_expired = || is_erased(&[EXPIRED_OWNERS, entity].concat());
+    let is_erased_under = |prefix: &str, owner: &str| is_erased(&name[..prefix.len() + owner.len()]);
+    is_erased(entity)
+        || match SideRecord::of(name) {
+            None => is_erased_under(FAR_REMINDERS, split_owner(name).0) || has_expired(),
+            Some(SideRecord::Open | SideRecord::Ended | SideRecord::Runnable | SideRecord::Paused) => {
+                has_expired()
+            }
+            Some(side @ SideRecord::Uses) => is_erased_under(side.prefix(), kind_of(entity)),
+            Some(SideRecord::Answer) => false,
+        }
 }

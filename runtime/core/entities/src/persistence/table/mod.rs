@@ -8,6 +8,7 @@ pub(crate) mod format;
 pub(crate) mod lookup;
 mod opening;
 mod owned_records;
+mod owner_buckets;
 pub(crate) mod record_table;
 pub(crate) mod run_scan;
 pub(crate) mod runs;

@@ -13,6 +13,7 @@ use crate::persistence::table::format::{
     BUCKETS, RecordExpiry, bucket_of, is_expired, is_pinned, is_pinned_bytes,
 };
 use crate::persistence::table::lookup::{FetchedRecord, UnreadRecord};
+use crate::persistence::table::owner_buckets::OwnerBuckets;
 use crate::persistence::table::runs::TableRuns;
 use crate::persistence::table::slot::{InFile, SlotUsage, TableSlot};
 use crate::persistence::table::view::TableView;
@@ -40,6 +41,7 @@ pub(crate) struct RecordTable {
     unknown: u64,
     /// The bucket whose cache is dropped next.
     next_evicted: usize,
+    pub(super) owner_buckets: OwnerBuckets,
 }
 
 /// A flush that has begun.
@@ -269,6 +271,7 @@ impl RecordTable {
                 !is_cached
             });
         }
+        self.owner_buckets.trim(&self.view.buckets);
         self.trim_queue();
     }
 
@@ -335,6 +338,7 @@ impl RecordTable {
             }
         }
         self.view.file = Some(Arc::new(file));
+        self.owner_buckets.trim(&self.view.buckets);
         self.trim_queue();
     }
 
@@ -352,6 +356,7 @@ impl RecordTable {
         let mut is_new = false;
         let slot = bucket.get_or_add(name, || {
             is_new = true;
+            self.owner_buckets.add(name, number);
             TableSlot { made: generation, ..TableSlot::default() }
         });
         if !is_new {
@@ -385,7 +390,9 @@ impl RecordTable {
     fn insert(&mut self, name: &str, mut slot: TableSlot) {
         self.usage.add(name, &slot, self.merged, 1);
         enqueue(&mut self.queue, name, &mut slot);
-        Arc::make_mut(&mut self.view.buckets[bucket_of(name)]).get_or_add(name, || slot);
+        let number = bucket_of(name);
+        self.owner_buckets.add(name, number);
+        Arc::make_mut(&mut self.view.buckets[number]).get_or_add(name, || slot);
     }
 
     fn drop_slot(&mut self, name: &str) {

@@ -81,6 +81,11 @@ impl SlotBucket {
         self.hashed.shrink_to(2 * self.hashed.len());
     }
 
+    /// The names that begin like those of side records.
+    pub(super) fn side_names(&self) -> impl ExactSizeIterator<Item = &str> {
+        self.side.keys().map(|name| &**name)
+    }
+
     /// All slots, in no particular order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&SlotName, &TableSlot)> {
         self.hashed.iter().chain(&self.side)

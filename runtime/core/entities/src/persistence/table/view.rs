@@ -28,8 +28,7 @@ pub(crate) struct TableView {
     pub(super) file: Option<Arc<TableRuns>>,
     /// Whether the slots have all records, so that the file is not read.
     pub(super) is_complete: bool,
-    /// Entities whose side records in the file are erased, each with the generation of the erasure.
-    /// Also owners whose far reminders are removed, behind the prefix of those.
+    /// The owners whose records in the file are [removed](has_erased_owner), each with the generation of the removal.
     pub(super) erased: Arc<BTreeMap<Box<str>, u32>>,
     /// The log time of the last expiry.
     pub(super) now: u64,
@@ -233,7 +232,7 @@ impl TableView {
         !self.erased.is_empty() && has_erased_owner(name, &|owner| self.erased.contains_key(owner))
     }
 
-    fn record_in<'a>(&self, slot: &'a TableSlot) -> Option<&'a EntityRecord> {
+    pub(super) fn record_in<'a>(&self, slot: &'a TableSlot) -> Option<&'a EntityRecord> {
         slot.record.as_ref().filter(|_| !is_expired(slot.expiry, self.now))
     }
 

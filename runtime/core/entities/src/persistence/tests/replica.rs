@@ -22,16 +22,18 @@ use synod_telemetry::Metrics;
 use synod_wire::address::MachineId;
 
 use crate::persistence::change::{EntityAction, RowUpdate, ShardChange, ShardCommand};
-use crate::persistence::erasure::TOMBSTONES;
+use crate::persistence::erasure::EXPIRED;
+use crate::persistence::id_epochs::ID_EPOCHS;
 use crate::persistence::journal::Journal;
 use crate::persistence::merge_policy::RunLimits;
 use crate::persistence::record::EntityRecord;
 use crate::persistence::rows::keys::{RowOrder, RowSpace, RowSpan};
 use crate::persistence::rows::scan::RowScan;
 use crate::persistence::run_merge::RunMerge;
-use crate::persistence::side_records::{entity_of, expiry_after};
+use crate::persistence::side_records::{SideRecord, entity_of, expiry_after};
 use crate::persistence::table::format::RecordExpiry;
 use crate::persistence::table::lookup::RecordLookup;
+use crate::persistence::tombstones::TOMBSTONES;
 
 /// That of the released snapshot.
 pub(super) const MACHINE: MachineId = MachineId(0xcbd50ab2b8473f78);
@@ -46,6 +48,7 @@ struct Unconcluded(Mutex<Vec<Job>>);
 
 #[derive(Clone, Default)]
 struct Model {
+    has_epoch: bool,
     /// The changes of the entries from 2 on. The first entry is a claim.
     log: Vec<ShardChange>,
     records: BTreeMap<String, (EntityRecord, RecordExpiry)>,
@@ -123,6 +126,11 @@ impl Model {
         match action {
             EntityAction::Event(event) => self.records.entry(name).or_default().0.push(&event),
             EntityAction::State(state) => self.records.entry(name).or_default().0.save(&state),
+            EntityAction::Keep { .. } if name.starts_with(ID_EPOCHS) => {
+                if std::mem::replace(&mut self.has_epoch, true) {
+                    self.records.retain(|name, _| SideRecord::of(name) != Some(SideRecord::Uses));
+                }
+            }
             EntityAction::Keep { value, for_ms } => {
                 self.records.insert(name, (EntityRecord::of_state(&value), expiry_after(now, for_ms)));
             }
@@ -130,9 +138,13 @@ impl Model {
                 self.records.remove(&name);
                 self.clear(&RowSpace::Collections.key_of(&name, &[]));
             }
-            EntityAction::Forget(_) => {
+            EntityAction::Forget(time) => {
                 let entity = &name[TOMBSTONES.len()..];
-                self.records.retain(|name, _| entity_of(name) != entity);
+                let outlasts_expiry =
+                    |name: &str| matches!(SideRecord::of(name), Some(SideRecord::Answer | SideRecord::Uses));
+                self.records.retain(|name, _| {
+                    entity_of(name) != entity || (time == EXPIRED && outlasts_expiry(name))
+                });
                 self.clear(&RowSpace::Collections.key_of(entity, &[]));
             }
             other => unreachable!("{other:?}"),
@@ -341,7 +353,7 @@ impl Replica {
             Ok(ControlFlow::Continue(()))
         });
         assert_eq!(scanned.unwrap(), None);
-        found.retain(|name, _| !name.starts_with("#:x"));
+        found.retain(|name, _| !name.starts_with("#:x") && !name.starts_with(ID_EPOCHS));
         assert_eq!(Vec::from_iter(found.keys()), Vec::from_iter(self.model.records.keys()));
         assert!(self.model.records.iter().all(|(name, (record, _))| found[name] == record.bytes()));
         for (name, unread) in self.with(|journal| journal.table().unconfirmed(1_000)) {
