@@ -33,6 +33,7 @@ mod large_shards;
 mod lax_kinds;
 pub(crate) mod ledger;
 mod limits;
+mod lists;
 mod live;
 mod log_pins;
 mod order;

@@ -24,6 +24,9 @@ pub(crate) struct FindArguments {
     /// The key or its first parts: the text of one part, or a JSON array such as '["ann", 7]'. Default: all keys.
     #[arg(allow_negative_numbers = true)]
     prefix: Option<String>,
+    /// The placement key, for a placed index.
+    #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
+    within: Option<String>,
     /// The part after the prefix starts with this text.
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     starts_with: Option<String>,
@@ -80,6 +83,7 @@ impl FindArguments {
         let path = Path::new("/admin/entities/index").with("kind", &self.kind).with("index", &self.index);
         let after = self.after.as_ref().map(IndexCursor::to_string);
         let parameters = [
+            ("within", self.within.as_deref()),
             ("prefix", self.prefix.as_deref()),
             ("starts_with", self.starts_with.as_deref()),
             ("from", self.from.as_deref()),

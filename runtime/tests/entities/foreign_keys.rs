@@ -153,9 +153,9 @@ async fn found(world: &World, index: &str, parameters: &[(&str, &str)]) -> Strin
     let first = parameters.iter().fold(first, |query, (name, text)| query.parameter(name, text));
     let (mut ids, mut query) = (String::new(), Some(first.clone()));
     while let Some(next) = query {
-        let page = next.json_page().await.unwrap();
-        ids.extend(page.entries.into_iter().map(|it| it.id));
-        query = page.next.map(|cursor| first.clone().parameter("after", &cursor.to_string()));
+        let page = next.json(synod::internal::wire::JsonForm::Loose).await.unwrap();
+        ids.extend(page["entries"].as_array().unwrap().iter().map(|it| it["id"].as_str().unwrap()));
+        query = page["next"].as_str().map(|cursor| first.clone().parameter("after", cursor));
     }
     ids
 }

@@ -204,8 +204,10 @@ fn with_host(kinds: Kinds, test: impl AsyncFnOnce(&World)) {
 async fn found(world: &World, index: &str, parameters: &[(&str, &str)]) -> String {
     let all = world.entities().raw_index("ticket", index);
     let query = parameters.iter().fold(all, |query, (name, text)| query.parameter(name, text));
-    match query.json_page().await {
-        Ok(page) => page.entries.into_iter().map(|entry| entry.id).collect(),
+    match query.json(synod::internal::wire::JsonForm::Loose).await {
+        Ok(page) => {
+            page["entries"].as_array().unwrap().iter().map(|entry| entry["id"].as_str().unwrap()).collect()
+        }
         Err(error) => error.to_string(),
     }
 }

@@ -1,7 +1,7 @@
-// The open lots of a category with their live prices, and the form that adds one.
+// The open lots of a category and the totals of all categories, both live, and the form that adds one.
 
 import { api } from "./client.js";
-import { element, find, onSubmit, showListing } from "./dom.js";
+import { element, euros, find, onSubmit, showListing } from "./dom.js";
 import { chosenLot, linkTo, openLot } from "./lot.js";
 import { newKey } from "./synod.js";
 
@@ -9,14 +9,10 @@ import { newKey } from "./synod.js";
 
 /** @type {components["schemas"]["Category"][]} */
 const CATEGORIES = ["Art", "Books", "Clocks"];
-/** An index has no live reads, so the page asks it for new lots. */
-const REFRESH_MS = 3000;
 
-/** @type {Map<string, { card: HTMLElement, stop: () => void }>} */
+/** @type {Map<string, HTMLElement>} */
 const cards = new Map();
-let query = { prefix: "", after: "" };
-let requests = 0;
-let timer = 0;
+let stopList = () => {};
 
 export function startCatalogue() {
   for (const prefix of ["", ...CATEGORIES]) {
@@ -24,12 +20,16 @@ export function startCatalogue() {
     button.ariaPressed = String(!prefix);
     button.onclick = () => {
       for (const other of find("#categories").children) other.ariaPressed = String(other === button);
-      load({ prefix, after: "" });
+      watchLots(prefix, "");
     };
   }
   addEventListener("hashchange", markChosen);
   startOffers();
-  load(query);
+  watchLots("", "");
+  api.watch("/api/totals", {}, ({ groups }) => {
+    const totals = groups.map(({ key, count, sum }) => `${key}: ${count} open, ${euros(Number(sum))} bid`);
+    find("#totals").textContent = totals.join(" · ");
+  });
 }
 
 function startOffers() {
@@ -44,44 +44,43 @@ function startOffers() {
     await api.call("put", "/api/lots/{id}", { path: { id }, body: { item }, repeat: true });
     dialog.close();
     location.hash = linkTo(id);
-    load(query);
   });
 }
 
-/** @param {typeof query} wanted */
-async function load(wanted) {
-  query = wanted;
-  clearTimeout(timer);
-  const request = ++requests;
-  const given = { prefix: query.prefix || undefined, after: query.after || undefined, limit: 12 };
-  const page = await api.call("get", "/api/lots", { query: given }).catch(() => undefined);
-  if (request !== requests) return;
-  timer = setTimeout(() => load(query), REFRESH_MS);
-  if (!page) return;
-  const ids = page.entries.map((entry) => entry.id);
-  if (!chosenLot() && ids[0]) {
-    history.replaceState(null, "", linkTo(ids[0]));
-    openLot();
-  }
-  showCards(ids);
-  find("#next").hidden = !page.next && !query.after;
-  find("#next").textContent = page.next ? "Next page" : "First page";
-  find("#next").onclick = () => load({ ...query, after: page.next ?? "" });
+/** @param {string} prefix @param {string} after */
+function watchLots(prefix, after) {
+  stopList();
+  const query = { prefix: prefix || undefined, after: after || undefined, limit: 12 };
+  stopList = api.watch("/api/lots", { query }, ({ entries, next }) => {
+    if (!chosenLot() && entries[0]) {
+      history.replaceState(null, "", linkTo(entries[0].id));
+      openLot();
+    }
+    showCards(entries);
+    find("#next").hidden = !next && !after;
+    find("#next").textContent = next ? "Next page" : "First page";
+    find("#next").onclick = () => watchLots(prefix, next ?? "");
+  });
 }
 
-/** Cards that stay are not moved, so that they keep the focus. @param {string[]} ids */
-function showCards(ids) {
-  for (const [id, { card, stop }] of cards) {
-    if (ids.includes(id)) continue;
-    stop();
+/**
+ * Cards that stay are not moved, so that they keep the focus.
+ * @param {{ id: string, answer?: components["schemas"]["Listing"] }[]} entries
+ */
+function showCards(entries) {
+  for (const [id, card] of cards) {
+    if (entries.some((entry) => entry.id === id)) continue;
     card.remove();
     cards.delete(id);
   }
   const list = find("#lots");
-  for (const [index, id] of ids.entries()) {
-    if (!cards.has(id)) list.insertBefore(newCard(id), list.children[index] ?? null);
+  for (const [index, { id, answer }] of entries.entries()) {
+    const card = cards.get(id) ?? list.insertBefore(newCard(id), list.children[index] ?? null);
+    if (!answer) continue;
+    find("use", card).setAttribute("href", `#${answer.item.category}`);
+    showListing(card, answer);
   }
-  find("#no-lots").hidden = ids.length > 0;
+  find("#no-lots").hidden = entries.length > 0;
   markChosen();
 }
 
@@ -93,14 +92,10 @@ function newCard(id) {
     if (id === chosenLot()) find("#lot").focus();
   };
   card.style.setProperty("--hue", String([...id].reduce((hue, letter) => (hue * 31 + letter.charCodeAt(0)) % 360, 0)));
-  const stop = api.watch("/api/lots/{id}", { path: { id } }, (listing) => {
-    find("use", card).setAttribute("href", `#${listing.item.category}`);
-    showListing(card, listing);
-  });
-  cards.set(id, { card, stop });
+  cards.set(id, card);
   return card;
 }
 
 function markChosen() {
-  for (const [id, { card }] of cards) find("a", card).ariaCurrent = String(id === chosenLot());
+  for (const [id, card] of cards) find("a", card).ariaCurrent = String(id === chosenLot());
 }

@@ -85,6 +85,12 @@ impl Lot {
         self.listing.is_open.then_some((self.listing.item.category, self.listing.ends))
     }
 
+    /// Adds up the best bids on the open lots of each category.
+    #[index]
+    pub fn by_price(&self) -> Option<(Category, u32)> {
+        self.listing.is_open.then_some((self.listing.item.category, self.listing.price))
+    }
+
     /// Gives the item and its price.
     pub fn show(lot: &Live<Self>) -> Result<Listing, String> {
         require(lot.event_number() > 0, "There is no such lot.").map(|()| lot.listing.clone())

@@ -95,6 +95,7 @@ test("the first lots are listed by category", async () => {
   await ann.page.locator("#lots li").nth(2).waitFor({ state: "detached" });
   await ann.page.locator("#lots li[hidden]").first().waitFor({ state: "detached" });
   assert.deepEqual(await ann.page.locator("#lots .category").allTextContents(), ["Clocks", "Clocks"]);
+  await ann.page.locator("#totals", { hasText: "Clocks: 2 open, €0 bid" }).waitFor();
 });
 
 test("an outbid user is refunded, and a refused bid costs nothing", async () => {

@@ -124,8 +124,8 @@ async fn come_back(node: &Node, form: JsonForm, seed: u8) {
     assert_eq!(serde_json::from_slice::<serde_json::Value>(event.json().unwrap()).unwrap(), value);
 
     eventually("the index finds the id by its text", async || {
-        let page = pool.raw_index("archive", "by_id").part(&id).json_page_in(form).await;
-        page.is_ok_and(|page| page.entries.iter().any(|it| it.key == id))
+        let page = pool.raw_index("archive", "by_id").part(&id).json(form).await;
+        page.is_ok_and(|page| page["entries"][0]["key"] == id)
     })
     .await;
 }

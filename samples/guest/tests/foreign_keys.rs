@@ -65,12 +65,23 @@ async fn an_index_finds_foreign_keys_in_each_spelling_and_up_to_their_limits() {
     let pool = node.entities().unwrap();
     for (index, parameters, count) in QUERIES {
         eventually("the index is built", async || {
-            pool.raw_index("shelf", index).parameter("order", "any").json_page().await.is_ok()
+            pool.raw_index("shelf", index)
+                .parameter("order", "any")
+                .json(synod::internal::wire::JsonForm::Loose)
+                .await
+                .is_ok()
         })
         .await;
         let all = pool.raw_index("shelf", index);
         let query = parameters.iter().fold(all, |query, (name, text)| query.parameter(name, text));
-        assert_eq!(query.json_page().await.unwrap().entries.len(), count, "{index} {parameters:?}");
+        assert_eq!(
+            query.json(synod::internal::wire::JsonForm::Loose).await.unwrap()["entries"]
+                .as_array()
+                .unwrap()
+                .len(),
+            count,
+            "{index} {parameters:?}"
+        );
     }
     let counts = [
         shelves.index(ShelfByDay).range(Date::MIN..=Date::MAX).count().await,

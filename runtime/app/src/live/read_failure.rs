@@ -4,7 +4,7 @@ use actix_web::web::Bytes;
 use serde_json::{Value, json};
 use synod::error::Cause;
 use synod::internal::entities::LiveAnswer;
-use synod::services::entities::LiveReadError;
+use synod::services::entities::{IndexError, LiveReadError};
 
 /// Why a read has ended.
 pub struct ReadFailure {
@@ -58,6 +58,7 @@ impl From<LiveReadError> for ReadFailure {
                 Cause::Panicked => (502, "panicked"),
                 _ => (503, "unavailable"),
             },
+            LiveReadError::Query(error) => return error.into(),
             LiveReadError::Unsupported => (502, "unknown_message"),
             LiveReadError::NotReadOnly => (502, "not_read_only"),
             LiveReadError::NotFollowable => (502, "not_followable"),
@@ -66,6 +67,22 @@ impl From<LiveReadError> for ReadFailure {
             _ => (503, "overloaded"),
         };
         Self { status, cause, error: error.to_string().into() }
+    }
+}
+
+/// The text names no entity and no other index, because the reader may see only part of the list.
+impl From<IndexError> for ReadFailure {
+    fn from(error: IndexError) -> Self {
+        let (status, cause) = match error {
+            IndexError::Invalid(_) => (400, "bad_value"),
+            IndexError::Denied => (502, "denied"),
+            IndexError::NoIndex(_) => {
+                let error = "a host lacks the index, or the method of its columns".into();
+                return Self { status: 502, cause: "unknown_index", error };
+            }
+            _ => (503, "unavailable"),
+        };
+        Self { status, cause, error: error.without_id().to_string().into() }
     }
 }
 

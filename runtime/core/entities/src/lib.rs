@@ -42,10 +42,14 @@ pub use features::feeds::offset::{FeedOffset, ParseOffsetError};
 pub use features::feeds::projection::Projection;
 pub use features::history::calls::{HistoryError, HistoryPage, RebuildMode, RebuildReport, RecordedEvent};
 pub use features::idempotency::calls::IdempotencyError;
-pub use features::indexes::loading::{LoadedEntry, LoadedPage};
-pub use features::indexes::page::{IndexCount, IndexCursor, IndexEntry, IndexPage};
+pub use features::indexes::list_query::ListQuery;
+pub use features::indexes::page::{
+    GroupPage, IndexCount, IndexCursor, IndexEntry, IndexGroup, IndexPage, IndexSum, LoadedEntry, LoadedPage,
+};
 pub use features::indexes::query::IndexQuery;
+pub use features::indexes::raw_query::Aggregate;
 pub use features::indexes::raw_query::RawIndexQuery;
+pub use features::indexes::stream::IndexStream;
 pub use features::jobs::handle::{EntityJob, JobError};
 pub use features::jobs::progress::{JobProgress, JobState};
 pub use features::live::answer::LiveAnswer;
@@ -92,7 +96,7 @@ pub use model::workflow_steps::attempt::CallAttempt;
 pub use model::workflow_steps::context::Workflow;
 pub use model::workflow_steps::error::{CallError, StepError, WorkflowError};
 pub use model::workflow_steps::options::{RetryPolicy, WorkflowOptions};
-pub use naming::keys::typed::{KeyLike, KeyTuple};
+pub use naming::keys::typed::{KeyLike, KeySum, KeyTuple};
 pub use naming::pool::{PLACEMENT_KEY, PoolName};
 pub use operations::admin::failed_sends::FailedSends;
 pub use operations::admin::feed_pages::FeedPage;

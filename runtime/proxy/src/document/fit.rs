@@ -9,7 +9,7 @@ use crate::document::route::{ProxyRoute, WeightedTarget};
 use crate::document::run_scope::RunScope;
 use crate::document::separators::{SeparatedValue, SeparatorFilter};
 use crate::document::signature::{CallSignature, EntityAction, REQUEST_TYPES, named};
-use crate::document::target::{EntityTarget, RouteTarget};
+use crate::document::target::{EntityTarget, IndexTarget, RouteTarget};
 use crate::document::template::{Template, Variable, Variables};
 use crate::message::error::ProxyError;
 
@@ -25,7 +25,7 @@ impl ProxyRoute {
         } else if let RouteTarget::Entity(entity) = &to.target {
             self.check_entity(entity, schemas)
         } else if let RouteTarget::Index(index) = &to.target {
-            index.signature(schemas).map(drop)
+            self.check_index(index, schemas)
         } else if let RouteTarget::Actor(actor) = &to.target {
             named(&schemas["calls"], "message", &actor.name, &actor.message.id).and_then(|call| {
                 self.check_reads(&actor.message.id, call, "&self")?;
@@ -133,6 +133,20 @@ impl ProxyRoute {
             }
             _ => return Ok(()),
         })
+    }
+
+    fn check_index(&self, target: &IndexTarget, kind: &Value) -> Result<(), String> {
+        target.signature(kind)?;
+        let Some(CallSignature { call, body, .. }) = target.columns_signature(kind)? else { return Ok(()) };
+        if call["takes_caller"] == true && matches!(self.authentication, Authentication::None) {
+            return Err(
+                "auth: the method of the columns takes its caller: set another auth than \"none\"".to_owned()
+            );
+        }
+        let Some(name) = body["required"][0].as_str() else { return Ok(()) };
+        Err(format!(
+            "to.arguments: the method of the columns needs {name}: add {name} = \"{{query.{name}}}\""
+        ))
     }
 
     fn check_reads(&self, id: &str, call: &Value, receiver: &str) -> Result<(), String> {

@@ -25,8 +25,11 @@ impl LiveMode {
 
 /// Checks the keys, and says whether the target carries the reads of other routes.
 pub(super) fn carries_reads(syntax: &TargetSyntax) -> Checked<bool> {
-    if syntax.entity.is_none() || syntax.message.is_none() {
-        absent(syntax.live.as_ref(), "live needs an entity and a message")?;
+    if syntax.entity.is_none() || (syntax.message.is_none() && syntax.index.is_none()) {
+        absent(syntax.live.as_ref(), "live needs an entity and a message, or an index")?;
+    }
+    if syntax.index.is_some() {
+        absent(syntax.follow.as_ref(), "follow does not apply to an index")?;
     }
     if !is_set(&syntax.live) {
         absent(syntax.follow.as_ref(), "follow needs live = true")?;

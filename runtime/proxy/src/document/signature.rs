@@ -51,10 +51,10 @@ impl RouteTarget {
     }
 
     /// The templates that choose which data a request reaches.
-    pub(super) fn keys(&self) -> Vec<&Template> {
+    pub(crate) fn keys(&self) -> Vec<&Template> {
         match self {
             Self::Entity(entity) => entity.workflow.iter().map(|it| &it.run).chain([&entity.id]).collect(),
-            Self::Index(index) => index.prefix.iter().collect(),
+            Self::Index(index) => index.within.iter().chain(&index.prefix).collect(),
             Self::File(file) => vec![&file.name],
             Self::Http(_)
             | Self::Actor(_)
@@ -66,11 +66,13 @@ impl RouteTarget {
     }
 
     /// The templates of its arguments.
-    pub(super) fn arguments(&self) -> impl Iterator<Item = &Template> {
+    pub(crate) fn arguments(&self) -> impl Iterator<Item = &Template> {
         let arguments = if let Self::Entity(entity) = self {
             &entity.message.arguments[..]
         } else if let Self::Actor(actor) = self {
             &actor.message.arguments[..]
+        } else if let Self::Index(IndexTarget { columns: Some(columns), .. }) = self {
+            &columns.arguments[..]
         } else {
             &[]
         };
@@ -117,6 +119,19 @@ impl IndexTarget {
             ));
         }
         Ok(key)
+    }
+
+    /// That of the message whose answers are its columns, if it has any.
+    pub(crate) fn columns_signature<'a>(
+        &'a self,
+        kind: &'a Value,
+    ) -> Result<Option<CallSignature<'a>>, String> {
+        let Some(rule) = &self.columns else { return Ok(None) };
+        let call = named(&kind["calls"], "columns", &self.kind, &rule.id)?;
+        if call["is_workflow"] == true || call["may_write"] == true {
+            return Err(format!("to.columns: {} may write: name a method that takes &Live<Self>", rule.id));
+        }
+        rule.signature(call, &call["request"], &kind[REQUEST_TYPES]).map(Some)
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
+use synod::internal::entities::Aggregate;
 use synod_discovery::calls::Strategy;
 use toml::Spanned;
 
@@ -78,6 +79,9 @@ pub(super) struct TargetSyntax {
     pub(super) live_reads: Key<bool>,
     pub(super) index: Key<String>,
     pub(super) prefix: Key<Vec<Text>>,
+    pub(super) within: Key<String>,
+    pub(super) columns: Key<String>,
+    pub(super) aggregate: Key<Aggregate>,
     pub(super) workflow: Key<String>,
     pub(super) run: Key<String>,
     pub(super) wait: Key<Period>,

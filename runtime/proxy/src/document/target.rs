@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use serde_json::Value;
+use synod::internal::entities::Aggregate;
 use toml::Spanned;
 
 use crate::document::addresses::{addresses, is_plain};
@@ -72,6 +73,11 @@ pub(crate) struct IndexTarget {
     pub(crate) name: String,
     /// The first parts of each key.
     pub(crate) prefix: Vec<Template>,
+    /// The placement key, for a placed index.
+    pub(crate) within: Option<Template>,
+    pub(crate) columns: Option<MessageRule>,
+    pub(crate) aggregate: Option<Aggregate>,
+    pub(crate) is_live: bool,
 }
 
 /// How a request becomes a message, and its answer a response.
@@ -101,7 +107,10 @@ pub(crate) enum Argument {
 
 impl RouteTarget {
     pub(crate) const fn is_live(&self) -> bool {
-        matches!(self, Self::Entity(EntityTarget { live: Some(_), .. }))
+        matches!(
+            self,
+            Self::Entity(EntityTarget { live: Some(_), .. }) | Self::Index(IndexTarget { is_live: true, .. })
+        )
     }
 
     pub(super) fn read(target: &Spanned<TargetSyntax>, scope: TemplateScope<'_>) -> Checked<Self> {
@@ -119,6 +128,8 @@ impl RouteTarget {
         }
         if syntax.index.is_none() {
             absent(syntax.prefix.as_ref(), "prefix needs an index")?;
+            absent(syntax.within.as_ref().or(syntax.columns.as_ref()), "within and columns need an index")?;
+            absent(syntax.aggregate.as_ref(), "aggregate needs an index")?;
         }
         if syntax.workflow.is_none() {
             absent(syntax.run.as_ref().or(syntax.signal.as_ref()), "run and signal need a workflow")?;
@@ -218,14 +229,28 @@ fn answer(syntax: &TargetSyntax, scope: TemplateScope<'_>) -> Checked<FixedAnswe
 
 fn index(syntax: &TargetSyntax, kind: &Text, name: &Text, scope: TemplateScope<'_>) -> Checked<IndexTarget> {
     let reason = "this key does not apply to an index";
-    refuse_call_keys(syntax, reason)?;
+    if syntax.columns.is_none() {
+        refuse_call_keys(syntax, reason)?;
+    } else {
+        absent(syntax.aggregate.as_ref(), "a target has columns or aggregate, not both")?;
+        absent(syntax.message.as_ref(), reason)?;
+        absent(syntax.error_status.as_ref(), reason)?;
+    }
     absent(syntax.id.as_ref().or(syntax.workflow.as_ref()), reason)?;
     let parts = syntax.prefix.iter().flat_map(Spanned::get_ref);
     let prefix: Vec<_> =
         parts.map(|part| read(part, |text| Template::parse(text, scope))).collect::<Checked<_>>()?;
     let has_gap = prefix.iter().rev().skip(1).any(|it| it.optional_parameter().is_some());
     absent(syntax.prefix.as_ref().filter(|_| has_gap), "only the last part of a prefix can be optional")?;
-    Ok(IndexTarget { kind: label(kind)?, name: label(name)?, prefix })
+    Ok(IndexTarget {
+        kind: label(kind)?,
+        name: label(name)?,
+        prefix,
+        within: syntax.within.as_ref().map(|it| read(it, |text| Template::parse(text, scope))).transpose()?,
+        columns: syntax.columns.as_ref().map(|id| message(syntax, id, scope)).transpose()?,
+        aggregate: syntax.aggregate.as_ref().map(|it| *it.get_ref()),
+        is_live: LiveMode::of(syntax).is_some(),
+    })
 }
 
 fn refuse_call_keys(syntax: &TargetSyntax, reason: &str) -> Checked<()> {

@@ -2,6 +2,7 @@
 
 use hyper::Method;
 use serde_json::{Map, Value, json};
+use synod::internal::entities::Aggregate;
 
 use crate::auth::identity::Authentication;
 use crate::document::live_keys::LiveMode;
@@ -53,7 +54,7 @@ impl<'a> OperationWriter<'a> {
         if let RouteTarget::Entity(entity) = target {
             self.entity(entity, method)?;
         } else if let RouteTarget::Index(index) = target {
-            self.index(index)?;
+            self.index(index, method)?;
         } else if let RouteTarget::LiveReads = target {
             self.operation["summary"] = "Carries many live reads on one connection.".into();
             self.parameters.add(self.envelopes["live_reads"].clone());
@@ -109,23 +110,12 @@ impl<'a> OperationWriter<'a> {
             self.parameters.add(self.envelopes["idempotency_key"].clone());
             self.error("422", "The idempotency key belongs to another message.");
         }
-        let (types, mut values, mut errors) = (&self.kind[ANSWER_TYPES], Vec::new(), Vec::new());
-        let mut is_result = false;
-        let is_data = self.kind["calls"][&rule.id]["is_result"] == false;
-        for alternative in alternatives(answer, types).into_iter().filter(|_| !is_data) {
-            let fields = resolved(alternative, types)["properties"].as_object().filter(|it| it.len() == 1);
-            let (value, error) = (fields.and_then(|it| it.get("Ok")), fields.and_then(|it| it.get("Err")));
-            is_result |= value.or(error).is_some();
-            match error {
-                Some(error) => errors.push(error.clone()),
-                None => values.push(value.unwrap_or(alternative).clone()),
-            }
-        }
-        if let Some(value) = if is_result { any_of(values) } else { Some(answer.clone()) } {
+        let (value, error) = self.value_and_error(rule, answer);
+        if let Some(value) = value {
             let schema = self.answer_schema(&value);
             self.response("200", "The answer.", schema);
         }
-        if let Some(error) = any_of(errors) {
+        if let Some(error) = error {
             let mut refusal = self.envelopes["refusal"].clone();
             refusal["properties"]["error"] = self.answer_schema(&error);
             let either = any_of(vec![refusal, self.envelopes["error"].clone()]).unwrap_or_default();
@@ -177,7 +167,24 @@ impl<'a> OperationWriter<'a> {
         self.error("404", "The workflow never started, or its result has expired.");
     }
 
-    fn index(&mut self, target: &IndexTarget) -> Option<()> {
+    /// The schemas of a method's value, and of its error if it returns a `Result`.
+    fn value_and_error(&self, rule: &MessageRule, answer: &Value) -> (Option<Value>, Option<Value>) {
+        let (types, mut values, mut errors) = (&self.kind[ANSWER_TYPES], Vec::new(), Vec::new());
+        let mut is_result = false;
+        let is_data = self.kind["calls"][&rule.id]["is_result"] == false;
+        for alternative in alternatives(answer, types).into_iter().filter(|_| !is_data) {
+            let fields = resolved(alternative, types)["properties"].as_object().filter(|it| it.len() == 1);
+            let (value, error) = (fields.and_then(|it| it.get("Ok")), fields.and_then(|it| it.get("Err")));
+            is_result |= value.or(error).is_some();
+            match error {
+                Some(error) => errors.push(error.clone()),
+                None => values.push(value.unwrap_or(alternative).clone()),
+            }
+        }
+        (if is_result { any_of(values) } else { Some(answer.clone()) }, any_of(errors))
+    }
+
+    fn index(&mut self, target: &IndexTarget, method: &Method) -> Option<()> {
         let key = self.answer_schema(target.signature(self.kind).ok()?);
         let parts = key["prefixItems"].as_array().map_or(std::slice::from_ref(&key), Vec::as_slice);
         for (position, template) in target.prefix.iter().enumerate() {
@@ -187,11 +194,59 @@ impl<'a> OperationWriter<'a> {
         for parameter in self.envelopes["index_parameters"].as_array()? {
             self.parameters.add(parameter.clone());
         }
-        let mut page = self.envelopes["page"].clone();
-        page["properties"]["entries"]["items"]["properties"]["key"] = key;
+        target.within.iter().for_each(|it| self.parameters.add_template(it, &Value::Null));
+        let (envelope, what, description) = match target.aggregate {
+            None => ("page", "Reads a page", "Entries, sorted by key and then by id."),
+            Some(Aggregate::Count | Aggregate::Sum) => {
+                ("total", "Adds up entries", "The total of all pages.")
+            }
+            Some(Aggregate::Counts | Aggregate::Sums) => {
+                ("groups", "Adds up groups of entries", "Groups, sorted by key.")
+            }
+        };
+        let mut schema = self.envelopes[envelope].clone();
+        let item = match target.aggregate {
+            None => &mut schema["properties"]["entries"]["items"],
+            Some(Aggregate::Count | Aggregate::Sum) => &mut schema,
+            Some(Aggregate::Counts | Aggregate::Sums) => &mut schema["properties"]["groups"]["items"],
+        };
+        match target.aggregate {
+            None => item["properties"]["key"] = key.clone(),
+            // The request may lengthen the prefix, so a group can be any part.
+            Some(Aggregate::Counts | Aggregate::Sums) => {
+                item["properties"]["key"] = any_of(parts.to_vec()).unwrap_or_default()
+            }
+            Some(Aggregate::Count | Aggregate::Sum) => {}
+        }
+        if matches!(target.aggregate, Some(Aggregate::Sum | Aggregate::Sums)) {
+            item["properties"]["sum"] = self.envelopes["sum"].clone();
+            item["required"].as_array_mut()?.push("sum".into());
+        }
+        self.columns(target, item)?;
         self.operation["tags"] = json!([target.kind]);
-        self.operation["summary"] = format!("Reads a page of the index {}.", target.name).into();
-        self.response("200", "Entries, sorted by key and then by id.", page);
+        self.operation["summary"] = format!("{what} of the index {}.", target.name).into();
+        self.response("200", description, schema);
+        if target.is_live && method == Method::GET {
+            self.events(LiveMode::Latest);
+        }
+        Some(())
+    }
+
+    /// Adds the answer of the columns to the schema of an entry, and their arguments to the parameters.
+    fn columns(&mut self, target: &IndexTarget, entry: &mut Value) -> Option<()> {
+        let Some((rule, signature)) = target.columns.as_ref().zip(target.columns_signature(self.kind).ok()?)
+        else {
+            return Some(());
+        };
+        for (template, schema) in signature.parameters {
+            self.parameters
+                .add_template(template, &self.components.import(&schema, self.kind, REQUEST_TYPES));
+        }
+        let (value, error) = self.value_and_error(rule, &signature.call["answer"]);
+        entry["required"].as_array_mut()?.extend(error.is_none().then(|| "answer".into()));
+        for (field, schema) in [("answer", value), ("error", error)] {
+            schema.into_iter().for_each(|it| entry["properties"][field] = self.answer_schema(&it));
+        }
         Some(())
     }
 

@@ -152,6 +152,10 @@ impl RouteHandler {
                 let read = Box::pin(live::open(call, target, variables)).await;
                 Ok(self.pass_read(routed, &head, read, cutoff))
             }
+            RouteTarget::Index(target) if target.is_live && live::wants_events(&head) => {
+                let read = Box::pin(index::open(call, target, variables)).await;
+                Ok(self.pass_read(routed, &head, read, cutoff))
+            }
             RouteTarget::LiveReads => {
                 Box::pin(self.carry_reads(routed, as_sent.as_deref().unwrap_or(&head), cutoff)).await
             }

@@ -23,7 +23,7 @@ pub(crate) struct KindCall<'a> {
     pub(crate) call: RouteCall<'a>,
     pub(crate) pool: &'a Entities,
     pub(crate) kind: &'a str,
-    /// The id of a message or workflow. `None` for an index.
+    /// The id of a message or workflow. `None` for an index without columns.
     pub(crate) message: Option<&'a str>,
 }
 

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use serde_json::json;
 use synod::prelude::*;
 use synod_testkit::{TIMEOUT, eventually};
 
 use super::gateway::run;
+use super::live::Source;
 
 const ROUTES: &str = r#"
 strict = true
@@ -85,6 +87,78 @@ fn a_partial_page_and_an_unsure_order_are_refused_unless_the_request_accepts_the
             let answer = get(query).await;
             let text = answer.json.to_string();
             assert!(answer.status == status && text.contains(words) && !text.contains("secret"), "{text}");
+        }
+    });
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Ticket(u8, u64);
+
+#[entity("ticket@team", gateway)]
+impl Ticket {
+    fn apply(&mut self, (status, minutes): (u8, u64)) {
+        *self = Self(status, minutes);
+    }
+
+    pub(crate) fn set(ticket: &mut Live<Self>, status: u8, minutes: u64) {
+        ticket.persist((status, minutes));
+    }
+
+    pub(crate) fn times(&self, factor: u64) -> Result<u64, String> {
+        self.1.checked_mul(factor).ok_or_else(|| "too long".to_owned())
+    }
+
+    #[index(placed)]
+    fn by_status(&self) -> (u8, u64) {
+        (self.0, self.1)
+    }
+}
+
+const LISTS: &str = r#"
+strict = true
+defaults = { auth = "none" }
+route = [
+  { name = "list", methods = ["GET"], path = "/list/{team}", to = { entity = "ticket@team", index = "by_status", within = "{team}", columns = "ticket.Times", arguments = { factor = 2 }, live = true } },
+  { name = "sums", methods = ["GET"], path = "/sums/{team}", to = { entity = "ticket@team", index = "by_status", within = "{team}", aggregate = "sums", live = true } },
+  { name = "sum", methods = ["GET"], path = "/sum/{team}", to = { entity = "ticket@team", index = "by_status", within = "{team}", aggregate = "sum" } },
+  { name = "all", methods = ["GET"], path = "/all", to = { entity = "ticket@team", index = "by_status", live = true } },
+  { name = "live", methods = ["GET"], path = "/live", to.live_reads = true },
+]
+"#;
+
+#[test]
+#[ignore = "slow"]
+fn a_route_gives_the_live_list_and_the_totals_of_one_tenant() {
+    run(async |gateway| {
+        let (host, options) =
+            (gateway.second_node().await, EntityOptions { shards: 2, ..EntityOptions::default() });
+        host.host_pool("tickets", ["b"], Kinds::default().entity::<Ticket>(), options).await.unwrap();
+        let tickets = host.entities_of::<Ticket>().unwrap();
+        let set =
+            async |id, status, minutes| tickets.get(id).set(status, minutes).deadline(TIMEOUT).await.unwrap();
+        set("red:1", 1, 5).await;
+        set("blue:1", 1, 7).await;
+        gateway.apply(LISTS).await;
+
+        let mut source = Source::open(gateway, "/live?list=/list/red&sums=/sums/red&all=/all", "").await;
+        let first = json!({ "key": [1, 5], "id": "red:1", "answer": 10 });
+        let expected = json!({
+            "list": { "entries": [first], "next": null },
+            "sums": { "groups": [{ "key": 1, "count": 1, "sum": 5 }], "next": null },
+            "all": [400, "bad_value"],
+        });
+        assert_eq!(source.take(3).await, expected);
+        set("red:2", 1, u64::MAX).await;
+        let events = source.take(2).await;
+        assert_eq!(events["list"]["entries"][1]["error"], "too long");
+        assert_eq!(events["sums"]["groups"][0]["sum"], "18446744073709551620");
+
+        assert_eq!(gateway.send("GET /sum/blue", &[]).await.json, json!({ "entries": 1, "sum": 7 }));
+        let page = gateway.send("GET /list/red?limit=1", &[]).await.json;
+        assert_eq!(page["entries"], json!([first]));
+        let after = format!("/list/blue?after={}", page["next"].as_str().unwrap());
+        for path in ["/all?within=red", "/list/blue?within=red", "/list/red:1", &after] {
+            assert_eq!(gateway.send(&format!("GET {path}"), &[]).await.status, 400, "{path}");
         }
     });
 }

@@ -50,7 +50,7 @@
 //! | find entities by a value | [`EntityIndex`], [`IndexQuery`] |
 //! | keep a value unique, such as an e-mail address | [`Unique`] |
 //! | call other systems and wait, in steps that survive a crash | [`Workflow`] |
-//! | get an answer again whenever it changes | [`LiveRead`] |
+//! | get an answer or a list again whenever it changes | [`LiveRead`], [`IndexQuery::live`] |
 //! | copy events into another database | [`Projection`] |
 //! | visit all entities of a kind | [`EntityJob`] |
 //! | know which user calls | [`Principal`] |
@@ -67,17 +67,18 @@ pub use synod_entities::{
     CallAttempt, CallError, ClaimPage, ClusterEntities, Collection, CollectionReport, EVENT_BYTES_MAX,
     Entities, EntitiesOf, Entity, EntityCall, EntityIndex, EntityJob, EntityKind, EntityOptions,
     EntityReport, EntityWorkflows, Erasure, ErasureError, ErasurePage, ExportedWorkflow, FailedSend,
-    FailedSends, FeedBatch, FeedChange, FeedItem, FeedOffset, FeedPage, HistoryError, HistoryPage,
-    HostedEntity, IdPage, IdempotencyError, IndexCount, IndexCursor, IndexEntry, IndexError, IndexPage,
-    IndexQuery, InspectError, JobError, JobProgress, JobState, KeyLike, KeyTuple, KindList, KindSummary,
-    Kinds, LimitedCalls, Live, LiveRead, LiveReadError, LoadedEntry, LoadedPage, LostShard, MessageContent,
-    NodeEntities, OpenTransaction, ParseOffsetError, ParseRowCursorError, PendingMessage, PlacementError,
-    PlannedMove, PlannedNode, Pools, Principal, Projection, PurgeReport, RawWorkflow, Reaches, RebuildMode,
-    RebuildReport, Receive, RecordedEvent, RefusedMessage, ResetReason, Resolution, ResolveError,
-    RetryOutcome, RetryPolicy, RowCursor, RowPage, RowRange, ScheduledReminder, SentMessage, SetAsideError,
-    SetAsideState, SetAsideWork, ShardFate, ShardPlan, ShardStatus, StateVersion, StepError, StepReport,
-    StoredStateError, SurvivingReplica, TestEntity, TestTransaction, TestWorkflow, Transactable, Transaction,
-    TransactionError, Unique, UniqueError, WithoutReplica, Workflow, WorkflowCall, WorkflowError,
-    WorkflowHandle, WorkflowOptions, WorkflowPage, WorkflowQuery, WorkflowReport, WorkflowSignal,
-    WorkflowState, WorkflowStatus, WorkflowSummary,
+    FailedSends, FeedBatch, FeedChange, FeedItem, FeedOffset, FeedPage, GroupPage, HistoryError, HistoryPage,
+    HostedEntity, IdPage, IdempotencyError, IndexCount, IndexCursor, IndexEntry, IndexError, IndexGroup,
+    IndexPage, IndexQuery, IndexStream, IndexSum, InspectError, JobError, JobProgress, JobState, KeyLike,
+    KeySum, KeyTuple, KindList, KindSummary, Kinds, LimitedCalls, ListQuery, Live, LiveRead, LiveReadError,
+    LoadedEntry, LoadedPage, LostShard, MessageContent, NodeEntities, OpenTransaction, ParseOffsetError,
+    ParseRowCursorError, PendingMessage, PlacementError, PlannedMove, PlannedNode, Pools, Principal,
+    Projection, PurgeReport, RawWorkflow, Reaches, RebuildMode, RebuildReport, Receive, RecordedEvent,
+    RefusedMessage, ResetReason, Resolution, ResolveError, RetryOutcome, RetryPolicy, RowCursor, RowPage,
+    RowRange, ScheduledReminder, SentMessage, SetAsideError, SetAsideState, SetAsideWork, ShardFate,
+    ShardPlan, ShardStatus, StateVersion, StepError, StepReport, StoredStateError, SurvivingReplica,
+    TestEntity, TestTransaction, TestWorkflow, Transactable, Transaction, TransactionError, Unique,
+    UniqueError, WithoutReplica, Workflow, WorkflowCall, WorkflowError, WorkflowHandle, WorkflowOptions,
+    WorkflowPage, WorkflowQuery, WorkflowReport, WorkflowSignal, WorkflowState, WorkflowStatus,
+    WorkflowSummary,
 };

@@ -110,11 +110,11 @@ impl Negated {
     }
 }
 
-pub(super) fn kinds<E: synod::services::entities::HostedEntity>() -> Kinds {
+pub(crate) fn kinds<E: synod::services::entities::HostedEntity>() -> Kinds {
     Kinds::default().entity::<E>()
 }
 
-pub(super) fn with_items(seed: u64, kinds: Kinds, test: impl AsyncFnOnce(World)) {
+pub(crate) fn with_items(seed: u64, kinds: Kinds, test: impl AsyncFnOnce(World)) {
     run_cluster(&NAMES, seed, async |world| {
         // A cluster that restarts before it has its format level would wait for `upgrade finish`.
         sleep(Duration::from_secs(3)).await;

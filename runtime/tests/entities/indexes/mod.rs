@@ -1,7 +1,7 @@
 //! Indexes: queries, builds, and a sweep under faults.
 
 mod builds;
-mod items;
+pub(super) mod items;
 mod queries;
 mod sweep;
 mod unchanged_keys;

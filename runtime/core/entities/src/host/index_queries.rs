@@ -11,6 +11,7 @@ use crate::features::indexes::reading::{IndexRead, QueriedShard};
 use crate::features::shard_turn::{ShardTurn, TurnAccess};
 use crate::features::unique_values::backfill::{ClaimBackfills, has_claimed};
 use crate::host::delivery::CallSource;
+use crate::host::listed_region::ListedRegion;
 use crate::host::region::{Region, RegionHandler};
 use crate::messages::index_error::IndexError;
 use crate::messages::indexes::{AskIndex, IndexReply};
@@ -42,7 +43,14 @@ impl Region {
         let tenure = self.owner.tenure()?;
         self.keep_awake();
         let proof = (!self.has_lease()).then(|| self.is_current());
-        Some(QueriedShard { number: self.settings.shard, tenure, journal: self.journal.clone(), proof })
+        let region = Box::new(ListedRegion { cell: self.cell.clone(), tenure });
+        Some(QueriedShard {
+            number: self.settings.shard,
+            tenure,
+            journal: self.journal.clone(),
+            proof,
+            region,
+        })
     }
 
     /// Only an owner refuses a query, because other nodes may run another program.
@@ -54,7 +62,8 @@ impl Region {
     ) -> ResponseFuture<IndexReply> {
         let hosted = self.host.indexes.source_of(&ask.selection.kind, &ask.selection.index);
         let host = shards.is_empty().then(|| self.host_elsewhere()).flatten();
-        let mut reply = IndexReply { thread: self.settings.thread, host, ..IndexReply::default() };
+        let mut reply =
+            IndexReply { thread: self.settings.thread, host, knows_lists: true, ..IndexReply::default() };
         let read = if source == CallSource::Client && !self.host.kinds.is_open(&ask.selection.kind) {
             Err(IndexError::Denied)
         } else {

@@ -15,6 +15,7 @@ mod host_load;
 mod index_queries;
 mod inspected_shard;
 mod legacy;
+mod listed_region;
 mod live_reads;
 mod lock_waits;
 pub(crate) mod metrics;

@@ -27,7 +27,10 @@ impl Region {
         if self.owner.id() != self.tenure.epoch {
             self.change_tenure();
         }
-        self.tenure.rows.owned.settle(|round| self.owner.is_settled(round));
+        self.tenure
+            .rows
+            .owned
+            .settle(|round| self.owner.is_settled(round), |rows| self.watches.announce_rows(rows));
         self.resume_parked();
         self.resume_waiting();
         self.bundle.sent_back.clear();

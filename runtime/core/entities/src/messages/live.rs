@@ -39,14 +39,41 @@ pub(crate) struct LiveAsk {
     /// Whether a follower can read the `revisions` of an answer. The ask has named fields too, and release 0.4.0 ignores it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) wants_revisions: bool,
+    /// For the columns of a list: [`ListWatch::ask`], or zero if the list is not live. The ask has named fields too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) list_ask: Option<u64>,
 }
 
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// The watch of a live list in each of its shards.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, Wire)]
+pub(crate) struct ListWatch {
+    pub(crate) id: WatchId,
+    /// It grows with each ask of the list. The requests of one ask add to the watch, and a later ask replaces it.
+    pub(crate) ask: u64,
+}
+
+/// A host's queue in which a watch fires, and a shard through which to poll it.
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(crate) struct WatchQueue {
+    pub(crate) host: String,
+    pub(crate) id: u64,
+    pub(crate) shard: u32,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Wire)]
 pub(crate) struct WatchId {
     /// The random name of the reader's process.
     pub(crate) process: u64,
     /// That process never uses it again.
     pub(crate) question: u64,
+}
+
+impl LiveAsk {
+    /// `None` for the columns of a list that is not live. A read of one entity has the same watch at each ask.
+    pub(crate) fn list_watch(&self) -> Option<ListWatch> {
+        (self.list_ask != Some(0))
+            .then_some(ListWatch { id: self.watch, ask: self.list_ask.unwrap_or_default() })
+    }
 }
 
 impl WatchId {
@@ -72,6 +99,8 @@ pub(crate) enum LiveReply {
     },
     NotReadOnly,
     Overloaded,
+    /// Only for the columns of a list. The entity is not stored any more.
+    Gone,
 }
 
 /// Asks any region of a thread for the watches that have fired. `None` if the queue is lost.

@@ -57,9 +57,12 @@ impl OwnerRows {
         add_changes(&mut staged[0].1, changes);
     }
 
-    /// Drops the rounds that the journal has.
-    pub(crate) fn settle(&self, is_settled: impl Fn(u64) -> bool) {
-        self.staged.lock().retain(|(round, _)| !is_settled(*round));
+    /// Drops the rounds that the journal has, and shows their changes to `on_settled`.
+    pub(crate) fn settle(&self, is_settled: impl Fn(u64) -> bool, mut on_settled: impl FnMut(&RowLayer)) {
+        let mut staged = self.staged.lock();
+        while let Some((_, changes)) = staged.pop_back_if(|(round, _)| is_settled(*round)) {
+            on_settled(&changes);
+        }
     }
 
     pub(crate) fn scan_below(&self, own: &RowLayer, scan: &RowScan) -> Result<ScannedRows, UnreadRows> {

@@ -91,6 +91,18 @@ impl KeyRange {
         });
     }
 
+    /// Keeps the part up to a key in this order, with that key.
+    pub(crate) fn end_at(&mut self, key: &[u8], order: RowOrder) {
+        let (own, date_prefixes) = (RowSpan::of_key(key), &self.date_prefixes);
+        self.spans.retain_mut(|span| {
+            if *span.start <= *key && *key < *span.end {
+                *span = span.clone().through(&own, order);
+                return true;
+            }
+            compare_keys_by_date(date_prefixes, &span.start, key).is_lt() == (order == RowOrder::Ascending)
+        });
+    }
+
     /// The spans of rows, in the order in which to read them. `row_key` puts the same bytes before each key.
     pub(crate) fn row_spans(&self, order: RowOrder, row_key: &dyn Fn(&[u8]) -> Bytes) -> Vec<RowSpan> {
         let of_rows = |span: &RowSpan| RowSpan { start: row_key(&span.start), end: row_key(&span.end) };

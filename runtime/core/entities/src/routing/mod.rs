@@ -6,6 +6,7 @@ pub(crate) mod directory;
 mod fair_order;
 pub(crate) mod handle;
 pub(crate) mod hosted_declarations;
+mod live_asks;
 pub(crate) mod locator;
 pub(crate) mod outbox_sender;
 pub(crate) mod packing;

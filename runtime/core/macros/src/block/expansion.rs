@@ -76,6 +76,9 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
         if let Some(version) = indexes.iter().find_map(|index| index.version.as_ref()) {
             return Err(Error::new(version.span(), "move the version to the method of the trait"));
         }
+        if let Some(placed) = indexes.iter().find_map(|index| index.placed.as_ref()) {
+            return Err(Error::new_spanned(placed, "move `placed` to the method of the trait"));
+        }
         if let Some(it) = methods.iter().flat_map(Method::fields).find_map(|field| field.attributes.first()) {
             return Err(Error::new_spanned(it, "move the attribute to the parameter in the trait"));
         }

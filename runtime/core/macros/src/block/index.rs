@@ -18,6 +18,8 @@ const CONTAINERS: [&str; 4] = ["Option", "Vec", "BTreeSet", "HashSet"];
 pub(super) struct IndexMethod {
     pub(super) ident: Ident,
     pub(super) version: Option<LitInt>,
+    /// The option `placed`, if it is given.
+    pub(super) placed: Option<Path>,
     visibility: Visibility,
     key: Type,
     has_one_key: bool,
@@ -38,14 +40,19 @@ impl IndexMethod {
         signature: &Signature,
         body: &dyn ToTokens,
     ) -> syn::Result<Self> {
-        let mut version = None;
+        let (mut version, mut placed) = (None, None);
         let ours = attributes.extract_if(.., |it| it.path().is_ident("index"));
         for attribute in ours.filter(|it| !matches!(it.meta, Meta::Path(_))) {
             attribute.parse_nested_meta(|option| {
-                if !option.path.is_ident("version") {
-                    return Err(option.error("write `#[index]` or `#[index(version = 2)]`"));
+                if option.path.is_ident("placed") {
+                    placed = Some(option.path);
+                } else if option.path.is_ident("version") {
+                    version = Some(option.value()?.parse()?);
+                } else {
+                    return Err(
+                        option.error("write `#[index]`, `#[index(placed)]` or `#[index(version = 2)]`")
+                    );
                 }
-                version = Some(option.value()?.parse()?);
                 Ok(())
             })?;
         }
@@ -58,7 +65,7 @@ impl IndexMethod {
         let (ident, key) = (signature.ident.clone(), member.unwrap_or(returned).clone());
         let source = spelled(quote!(#returned #body));
         let has_body = !body.to_token_stream().is_empty();
-        Ok(Self { ident, version, visibility, key, has_one_key: member.is_none(), has_body, source })
+        Ok(Self { ident, version, placed, visibility, key, has_one_key: member.is_none(), has_body, source })
     }
 
     /// The type by which callers name the index.
@@ -67,6 +74,7 @@ impl IndexMethod {
         let (synod, marker, name) = (root(), message_name(owner, ident), ident.unraw().to_string());
         let (api, doc) = (quote::format_ident!("{owner}Api"), format!("The index `{owner}::{name}`."));
         let version = self.version.as_ref().map_or_else(|| quote!(1), ToTokens::to_token_stream);
+        let is_placed = self.placed.is_some();
         let option = quote!(::core::option::Option);
         let source = self
             .has_body
@@ -81,6 +89,7 @@ impl IndexMethod {
             impl #synod::internal::entities::EntityIndex for #marker {
                 const NAME: &'static str = #name;
                 const VERSION: u32 = #version;
+                const IS_PLACED: bool = #is_placed;
                 #source
                 type Api = #api;
                 type Key = #key;

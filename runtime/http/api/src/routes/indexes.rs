@@ -4,6 +4,7 @@ use actix_web::http::StatusCode;
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use synod::internal::entities::RawIndexQuery;
+use synod::internal::wire::JsonForm;
 use synod::services::entities::IndexError;
 
 use crate::auth::clients::Need;
@@ -17,7 +18,7 @@ use crate::state::gateway_state::GatewayState;
 
 /// `GET /indexes/{kind}/{index}`
 pub(crate) async fn get(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
-    let query = Query::of(&request, &[&RawIndexQuery::PARAMETERS[..], &["timeout_ms"]].concat())?;
+    let query = Query::of(&request, &[&RawIndexQuery::PARAMETERS[..], &["within", "timeout_ms"]].concat())?;
     let (kind, index) = (key::parameter(&request, "kind")?, key::parameter(&request, "index")?);
     let kind = permitted_kind(&request, kind, "", |key| Need::Read(key))?;
     page(prepare(&request, &state, &query, &kind, &index).await?.for_outsider()).await
@@ -25,8 +26,10 @@ pub(crate) async fn get(request: HttpRequest, state: Data<GatewayState>) -> Resu
 
 /// `GET /admin/entities/index`
 pub(crate) async fn inspect(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
-    let query =
-        Query::of(&request, &[&RawIndexQuery::PARAMETERS[..], &["kind", "index", "timeout_ms"]].concat())?;
+    let query = Query::of(
+        &request,
+        &[&RawIndexQuery::PARAMETERS[..], &["kind", "index", "within", "timeout_ms"]].concat(),
+    )?;
     let (kind, index) = (stored_kind(&state, required(&query, "kind")?), required(&query, "index")?);
     page(prepare(&request, &state, &query, &kind, &index).await?).await
 }
@@ -45,12 +48,15 @@ async fn prepare(
             prepared = prepared.parameter(name, &text);
         }
     }
+    if let Some(placement_key) = query.text("within")? {
+        prepared = prepared.within(&placement_key);
+    }
     Ok(prepared.deadline(deadline.left()))
 }
 
 /// The callers of these routes may list the whole index, so an error may name any entity.
 async fn page(query: RawIndexQuery) -> Result<HttpResponse> {
-    let page = query.json_page().await.map_err(|error| HttpError::new(status_of(&error), error))?;
+    let page = query.json(JsonForm::Loose).await.map_err(|error| HttpError::new(status_of(&error), error))?;
     Ok(HttpResponse::Ok().json(page))
 }
 

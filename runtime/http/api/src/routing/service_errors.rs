@@ -30,6 +30,7 @@ impl From<LiveReadError> for HttpError {
     fn from(error: LiveReadError) -> Self {
         match error {
             LiveReadError::Ask(error) => error.into(),
+            LiveReadError::Query(error) => error.into(),
             LiveReadError::NotReadOnly | LiveReadError::NotFollowable => {
                 Self::new(StatusCode::INTERNAL_SERVER_ERROR, error)
             }

@@ -168,6 +168,9 @@ impl KeyComparison {
         let kind = self.kinds.find(&self.index.kind).expect("a host has the kinds of its indexes");
         let woken =
             kind.wake(Some(record)).map_err(|it| MissingKeys::Unread(format!("it cannot wake: {it}")))?;
-        self.index.definition.keys_of(woken.as_any()).map_err(|(_, reason)| MissingKeys::Refused(reason))
+        self.index
+            .definition
+            .stored_keys_of(entity, woken.as_any())
+            .map_err(|(_, reason)| MissingKeys::Refused(reason))
     }
 }

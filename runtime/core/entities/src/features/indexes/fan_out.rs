@@ -1,19 +1,23 @@
-//! Asks all shards of a pool for a page: one request for each thread of a host, and one for each shard whose owner is not known.
+//! Asks the shards of a query: one request for each thread of a host, and one for each shard whose owner is not known.
 
-use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::{self, FuturesUnordered};
+use parking_lot::Mutex;
 use synod_wire::error::Cause;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::messages::index_error::IndexError;
-use crate::messages::indexes::{AskIndex, AskIndexForClient, FoundEntries, IndexReply, IndexSelection};
+use crate::messages::indexes::{
+    AskIndex, AskIndexForClient, ColumnMessage, FoundEntries, IndexReply, IndexSelection,
+};
+use crate::messages::live::{ListWatch, WatchQueue};
 use crate::routing::handle::Entities;
 use crate::routing::locator::{OwningThread, RegionRef, ShardLocator};
 
-/// How long a host may take before the owners of its shards are looked for again.
+/// How long a host may take before the owners of its shards are looked for again. For totals it doubles with each attempt.
 const TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of shards whose owners a query looks for at a time.
 const SEARCHES_MAX: usize = 64;
@@ -21,9 +25,21 @@ const SEARCHES_MAX: usize = 64;
 const SHORT_BUILD_MAX: u64 = 1_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// One ask of a live list: the watch that it sets, and what the hosts have said of it.
+pub(crate) struct ListWatching {
+    pub(crate) watch: ListWatch,
+    /// Also after a failure, so that the list can drop its watches.
+    pub(crate) queues: Mutex<Vec<WatchQueue>>,
+    pub(crate) is_overloaded: AtomicBool,
+}
+
 pub(super) struct FanOut<'a> {
     pub(super) pool: &'a Entities,
     pub(super) selection: &'a IndexSelection,
+    /// As in [`AskIndex`].
+    pub(super) columns: Option<&'a ColumnMessage>,
+    pub(super) listed: &'a [(u32, String)],
+    pub(super) watching: Option<&'a ListWatching>,
     pub(super) is_foreign: bool,
     pub(super) allows_any_order: bool,
     /// That of the caller's version of the index, if it has one.
@@ -31,29 +47,39 @@ pub(super) struct FanOut<'a> {
     pub(super) until: Instant,
 }
 
-impl FanOut<'_> {
-    /// The entries of the page, and one more if another page follows. Or the count.
-    pub(super) async fn run(&self) -> Result<FoundEntries, IndexError> {
-        if !self.pool.placements().is_counted_by(self.until).await {
-            return Err(IndexError::Unavailable(
-                "this node has not read the number of shards yet".to_owned(),
-            ));
+impl ListWatching {
+    pub(super) fn add_queue(&self, queue: WatchQueue) {
+        let mut queues = self.queues.lock();
+        if !queues.iter().any(|it| it.id == queue.id && it.host == queue.host) {
+            queues.push(queue);
         }
-        let mut found = self.ask_when_built(0..self.pool.placements().shards()).await?;
+    }
+}
+
+impl FanOut<'_> {
+    /// The merged answer of these shards, which are sorted.
+    pub(super) async fn run(&self, shards: &[u32]) -> Result<FoundEntries, IndexError> {
+        let mut found = self.ask_when_built(shards).await?;
         while let Some((shard, last)) = found.uncounted.pop() {
             let selection = IndexSelection { after: Some(last), ..self.selection.clone() };
             let rest = FanOut { selection: &selection, source: found.source, ..*self };
-            let more = rest.ask_when_built(shard..shard.saturating_add(1)).await?;
+            let more = rest.ask_when_built(&[shard]).await?;
             found.merge(more, self.selection);
         }
         Ok(found)
     }
 
-    async fn ask_when_built(&self, wanted: Range<u32>) -> Result<FoundEntries, IndexError> {
+    /// Notes that a host has no room for a watch, and gives the error that ends the ask.
+    pub(super) fn refuse_as_overloaded(&self) -> IndexError {
+        self.watching.iter().for_each(|it| it.is_overloaded.store(true, Ordering::Relaxed));
+        IndexError::Unavailable("a host has too many live reads".to_owned())
+    }
+
+    async fn ask_when_built(&self, wanted: &[u32]) -> Result<FoundEntries, IndexError> {
         let mut building = None::<IndexError>;
         loop {
             // The deadline may end during a later attempt.
-            let found = self.ask_all(wanted.clone()).await.map_err(|it| building.take().unwrap_or(it))?;
+            let found = self.ask_all(wanted).await.map_err(|it| building.take().unwrap_or(it))?;
             match found.error {
                 None => return Ok(found),
                 Some(IndexError::Building { shards, remaining })
@@ -67,15 +93,15 @@ impl FanOut<'_> {
         }
     }
 
-    async fn ask_all(&self, wanted: Range<u32>) -> Result<FoundEntries, IndexError> {
+    async fn ask_all(&self, wanted: &[u32]) -> Result<FoundEntries, IndexError> {
         let mut found = FoundEntries { source: self.source, ..FoundEntries::default() };
         let (threads, mut answered) = (self.pool.owning_threads().lock().clone(), Vec::new());
         let mut replies = FuturesUnordered::new();
         for OwningThread { region, shards, .. } in &threads {
             let mut shards = shards.clone();
-            shards.retain(|shard| wanted.contains(shard));
+            shards.retain(|shard| wanted.binary_search(shard).is_ok());
             if !shards.is_empty() {
-                replies.push(self.ask(region, shards));
+                replies.push(self.ask(region, shards, TIMEOUT));
             }
         }
         while let Ok(Some(reply)) = timeout_at(self.until, replies.next()).await {
@@ -84,7 +110,8 @@ impl FanOut<'_> {
             found.merge(reply.found, self.selection);
         }
         answered.sort_unstable();
-        let missing: Vec<u32> = wanted.filter(|shard| answered.binary_search(shard).is_err()).collect();
+        let missing: Vec<u32> =
+            wanted.iter().copied().filter(|shard| answered.binary_search(shard).is_err()).collect();
         let mut searches =
             stream::iter(missing).map(|shard| self.search(shard)).buffer_unordered(SEARCHES_MAX);
         while let Some(more) = searches.next().await {
@@ -98,14 +125,18 @@ impl FanOut<'_> {
         self.note_owner(shard, None);
         let mut locator =
             ShardLocator::new(self.pool.system().clone(), shard, self.pool.placements().clone());
-        let mut is_locked = false;
+        let (mut is_locked, mut wait) = (false, TIMEOUT);
         let asking = async {
             loop {
                 let Some(region) = locator.region().await else {
                     locator.try_next(None).await;
                     continue;
                 };
-                let reply = match self.ask(&region, vec![shard]).await {
+                let reply = match self.ask(&region, vec![shard], wait).await {
+                    Err(Cause::Timeout) if self.selection.is_total() => {
+                        wait *= 2;
+                        IndexReply::default()
+                    }
                     Err(Cause::Denied) => return Err(IndexError::Denied),
                     Err(cause) if !cause.is_passing() => {
                         return Err(IndexError::Unavailable(format!("shard {shard}: {cause}")));
@@ -127,19 +158,32 @@ impl FanOut<'_> {
         found.map_err(|_| IndexError::Unavailable(format!("shard {shard} {reason}: see `synod status`")))?
     }
 
-    async fn ask(&self, region: &RegionRef, shards: Vec<u32>) -> Result<IndexReply, Cause> {
+    async fn ask(&self, region: &RegionRef, shards: Vec<u32>, wait: Duration) -> Result<IndexReply, Cause> {
         let ask = AskIndex {
+            listed: self.listed.iter().filter(|(shard, _)| shards.contains(shard)).cloned().collect(),
             shards,
             shard_count: self.pool.placements().shards(),
             selection: self.selection.clone(),
             allows_any_order: self.allows_any_order,
+            watch: self.watching.map(|it| it.watch),
+            columns: self.columns.cloned(),
         };
+        let needs_lists = ask.needs_lists();
         let reply = match region {
-            RegionRef::Member(region) if !self.is_foreign => region.ask(ask).deadline(TIMEOUT).await,
-            RegionRef::Member(region) => region.ask(AskIndexForClient(ask)).deadline(TIMEOUT).await,
-            RegionRef::Client(region) => region.ask(AskIndexForClient(ask)).deadline(TIMEOUT).await,
+            RegionRef::Member(region) if !self.is_foreign => region.ask(ask).deadline(wait).await,
+            RegionRef::Member(region) => region.ask(AskIndexForClient(ask)).deadline(wait).await,
+            RegionRef::Client(region) => region.ask(AskIndexForClient(ask)).deadline(wait).await,
         };
-        reply.map_err(|error| error.cause)
+        let mut reply = reply.map_err(|error| error.cause)?;
+        if let Some((watching, queue)) = self.watching.zip(reply.queue.take()) {
+            watching.add_queue(queue);
+        }
+        if needs_lists && !reply.knows_lists && !reply.answered.is_empty() {
+            reply.found = IndexError::MixedVersions.into();
+        } else if reply.is_overloaded {
+            reply.found = self.refuse_as_overloaded().into();
+        }
+        Ok(reply)
     }
 
     /// Keeps each shard in at most one thread, so that no entry comes twice.

@@ -16,6 +16,7 @@ use crate::naming::keys::parts::{END, split_key};
 use crate::persistence::change::{RowUpdate, ShardChange};
 use crate::persistence::journal::Journal;
 use crate::persistence::rows::keys::{RowSpace, RowSpan};
+use crate::persistence::rows::layer::RowLayer;
 use crate::persistence::rows::scan::{RowScan, RowView};
 use crate::persistence::table::format::bucket_of;
 
@@ -222,6 +223,21 @@ fn keys_in(mut list: &[u8]) -> impl Iterator<Item = &[u8]> {
         list = rest;
         Some(key)
     })
+}
+
+/// The spans of index entries in which the answer to a query may differ after these changes.
+///
+/// The head of a whole, readable index changes only with the progress of a check.
+pub(crate) fn visit_changed_entries(changes: &RowLayer, visit: &mut dyn FnMut(&RowSpan)) {
+    let [entries, heads] =
+        [RowSpace::Indexes, RowSpace::IndexHeads].map(|it| RowSpan::of_prefix(&it.key(&[])));
+    changes.changed_spans(&entries).for_each(|span| visit(&span));
+    for (key, head) in changes.rows(&heads) {
+        let is_whole = decode(head, usize::MAX).is_ok_and(|it: IndexHead| it.is_readable() && !it.has_gaps);
+        if let Some(index) = IndexRows::of_head(key).filter(|_| !is_whole) {
+            visit(&RowSpan::of_prefix(&index.entry(&[])));
+        }
+    }
 }
 
 /// Whether a change puts or removes a row in the span.

@@ -9,13 +9,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::features::indexes::layout::entry_of;
-use crate::features::indexes::page::{IndexCount, IndexCursor, IndexPage};
+use crate::features::indexes::page::{IndexCursor, IndexPage};
 use crate::features::indexes::raw_query::RawIndexQuery;
 use crate::messages::index_error::IndexError;
 use crate::messages::indexes::KeyBound;
 use crate::model::kinds::index_definition::{EntityIndex, source_hash};
 use crate::model::typed::{EntitiesOf, EntityKind};
-use crate::naming::keys::decoding::decode_key;
 use crate::naming::keys::encoding::encode_key;
 use crate::naming::keys::typed::{KeyLike, KeyTuple};
 
@@ -32,13 +31,18 @@ impl<E: EntityKind> EntitiesOf<E> {
     /// A query for all entries of an index, in ascending order and pages of 100.
     pub fn index<X: EntityIndex<Api = E::Api>>(&self, _index: X) -> IndexQuery<X::Key> {
         let mut raw = RawIndexQuery::new(&self.system, E::KIND, X::NAME);
-        raw.selection.version = Some(X::VERSION);
-        raw.source = X::METHOD_SOURCE.map(|source| source_hash(X::VERSION, source));
+        raw.spec.selection.version = Some(X::VERSION);
+        raw.spec.source = X::METHOD_SOURCE.map(source_hash::<X>);
         IndexQuery { raw, types: PhantomData }
     }
 }
 
 impl<K, Rest> IndexQuery<K, Rest> {
+    /// Only the entities with this placement key. An index with `#[index(placed)]` needs it, and then asks one shard.
+    pub fn within(self, placement_key: impl AsRef<str>) -> Self {
+        Self { raw: self.raw.within(placement_key.as_ref()), ..self }
+    }
+
     /// Only keys whose rest is this value.
     pub fn equal(mut self, value: impl KeyLike<Rest>) -> IndexQuery<K, ()> {
         self.raw.extend_prefix(encode_key(&value));
@@ -52,7 +56,7 @@ impl<K, Rest> IndexQuery<K, Rest> {
 
     /// From the greatest key to the least.
     pub const fn descending(mut self) -> Self {
-        self.raw.selection.is_descending = true;
+        self.raw.spec.selection.is_descending = true;
         self
     }
 
@@ -60,25 +64,33 @@ impl<K, Rest> IndexQuery<K, Rest> {
     ///
     /// A query needs it if its order depends on an enum whose variants are not declared alphabetically. It permits no `range` over such an enum.
     pub const fn any_order(mut self) -> Self {
-        self.raw.allows_any_order = true;
+        self.raw.spec.allows_any_order = true;
         self
     }
 
     /// Accepts a result that leaves entities out, and then has `is_partial`. Without it, such a query fails with [`IndexError::Incomplete`].
     pub const fn allow_partial(mut self) -> Self {
-        self.raw.allows_partial = true;
+        self.raw.spec.allows_partial = true;
         self
     }
 
     /// Maximum number of entries in the page, from 1 to 1,000. Default 100.
     pub fn limit(mut self, entries: usize) -> Self {
-        self.raw.selection.limit = entries.try_into().unwrap_or(u32::MAX);
+        self.raw.spec.selection.limit = entries.try_into().unwrap_or(u32::MAX);
         self
     }
 
     /// Continues at the [`IndexPage::next`] of an earlier page. `None` gives the first page.
     pub fn after(mut self, cursor: impl Into<Option<IndexCursor>>) -> Self {
         self.raw.continue_at(cursor.into());
+        self
+    }
+
+    /// Ends with the last entry of the page whose [`IndexPage::next`] this is. `None` sets no end.
+    ///
+    /// Pages with `after(a).until(b)` and `after(b).until(c)` have no gap and no overlap, however the index changes.
+    pub fn until(mut self, cursor: impl Into<Option<IndexCursor>>) -> Self {
+        self.raw.end_at(cursor.into());
         self
     }
 
@@ -93,23 +105,8 @@ impl<K, Rest> IndexQuery<K, Rest> {
         Self { raw: self.raw.deadline(time), ..self }
     }
 
-    /// The number of entries on all pages. It reads each of them on its host, and wakes no entity.
-    ///
-    /// # Errors
-    /// [`IndexError`].
-    pub fn count(self) -> BoxFuture<'static, Result<IndexCount, IndexError>> {
-        self.raw.count()
-    }
-
     fn bounded<T: Serialize>(mut self, range: &impl RangeBounds<T>) -> IndexQuery<K, ()> {
-        let [start, end] = [range.start_bound(), range.end_bound()].map(|bound| {
-            let (Bound::Included(key) | Bound::Excluded(key)) = bound else { return None };
-            Some(KeyBound {
-                parts: self.raw.checked(encode_key(key)),
-                is_included: matches!(bound, Bound::Included(_)),
-            })
-        });
-        (self.raw.selection.start, self.raw.selection.end) = (start, end);
+        set_bounds(&mut self.raw, range);
         self.narrowed()
     }
 
@@ -134,7 +131,7 @@ impl<K, Rest: KeyTuple> IndexQuery<K, Rest> {
 impl<K> IndexQuery<K, String> {
     /// Only keys whose rest starts with this text.
     pub fn starts_with(mut self, text: impl Into<String>) -> IndexQuery<K, ()> {
-        self.raw.selection.starts_with = Some(text.into());
+        self.raw.spec.selection.starts_with = Some(text.into());
         self.narrowed()
     }
 }
@@ -150,6 +147,17 @@ impl<K: DeserializeOwned + 'static, Rest> IntoFuture for IndexQuery<K, Rest> {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        self.raw.page(decode_key)
+        Box::pin(async move { self.raw.run().await?.page(&self.raw.system) })
     }
+}
+
+pub(super) fn set_bounds<T: Serialize>(raw: &mut RawIndexQuery, range: &impl RangeBounds<T>) {
+    let [start, end] = [range.start_bound(), range.end_bound()].map(|bound| {
+        let (Bound::Included(key) | Bound::Excluded(key)) = bound else { return None };
+        Some(KeyBound {
+            parts: raw.checked(encode_key(key)),
+            is_included: matches!(bound, Bound::Included(_)),
+        })
+    });
+    (raw.spec.selection.start, raw.spec.selection.end) = (start, end);
 }

@@ -4,22 +4,20 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use serde::Deserialize;
 use serde_json::Value;
-use synod_actors::actor::ActorSystem;
+use synod_actors::actor::{ActorSystem, number_of};
 use synod_cluster::replicated::DEADLINE;
 use synod_wire::JsonForm;
-use tokio::time::{Instant, timeout_at};
 
-use crate::features::indexes::fan_out::FanOut;
-use crate::features::indexes::page::{IndexCount, IndexCursor, IndexEntry, IndexPage};
-use crate::messages::gateway::AskJson;
+use crate::features::indexes::page::IndexCursor;
+use crate::features::indexes::result::{JsonShape, QueryResult};
+use crate::features::indexes::spec::QuerySpec;
 use crate::messages::index_error::IndexError;
-use crate::messages::indexes::{FoundEntries, IndexSelection, KeyBound};
-use crate::naming::keys::json::{has_long_float, key_from_json, key_in_form};
-use crate::naming::keys::parts::{KeyError, split_key};
+use crate::messages::indexes::{ColumnMessage, Grouping, IndexSelection, KeyBound};
+use crate::naming::keys::json::key_from_json;
+use crate::naming::keys::parts::KeyError;
 use crate::routing::handle::Entities;
-use crate::routing::hosted_declarations::HostedDeclarations;
-use crate::routing::pools::Pools;
 
 const DEFAULT_LIMIT: u32 = 100;
 const DEADLINE_MAX: Duration = Duration::from_secs(365 * 86_400);
@@ -28,17 +26,20 @@ const DEADLINE_MAX: Duration = Duration::from_secs(365 * 86_400);
 #[derive(Clone)]
 #[must_use]
 pub struct RawIndexQuery {
-    system: ActorSystem,
-    pub(super) selection: IndexSelection,
-    /// The source of the caller's version of the index, and of the one that gave the cursor.
-    pub(super) source: Option<u64>,
-    cursor_source: Option<u64>,
-    is_foreign: bool,
-    pub(crate) allows_partial: bool,
-    pub(crate) allows_any_order: bool,
-    pub(super) deadline: Duration,
+    pub(crate) system: ActorSystem,
+    pub(crate) spec: QuerySpec,
     /// The first argument that was refused.
-    mistake: Option<IndexError>,
+    pub(crate) mistake: Option<IndexError>,
+}
+
+/// What a query without types gives in place of its entries. A group is one part of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Aggregate {
+    Count,
+    Sum,
+    Counts,
+    Sums,
 }
 
 impl Entities {
@@ -51,17 +52,44 @@ impl Entities {
 
 impl RawIndexQuery {
     /// The names that [`RawIndexQuery::parameter`] takes.
-    pub const PARAMETERS: [&str; 9] =
-        ["prefix", "starts_with", "from", "to", "below", "order", "limit", "after", "allow_partial"];
+    pub const PARAMETERS: [&str; 10] =
+        ["prefix", "starts_with", "from", "to", "below", "order", "limit", "after", "until", "allow_partial"];
 
     /// Reaches only a kind that is open to clients.
-    pub fn for_outsider(self) -> Self {
-        Self { is_foreign: true, ..self }
+    pub const fn for_outsider(mut self) -> Self {
+        self.spec.is_foreign = true;
+        self
     }
 
     /// How long it may take.
-    pub fn deadline(self, time: Duration) -> Self {
-        Self { deadline: time.min(DEADLINE_MAX), ..self }
+    pub fn deadline(mut self, time: Duration) -> Self {
+        self.spec.deadline = time.min(DEADLINE_MAX);
+        self
+    }
+
+    /// Names the placement key of a placed index. It is no parameter, so that no client of a route can choose it unasked.
+    pub fn within(mut self, placement_key: &str) -> Self {
+        self.spec.selection.within = Some(placement_key.to_owned());
+        self
+    }
+
+    /// Adds the answer to an encoded message to each entry.
+    pub fn columns(mut self, message: &str, body: Bytes) -> Self {
+        self.spec.columns =
+            Some(ColumnMessage { message: number_of(message), body, json: None, is_shown: false });
+        self
+    }
+
+    /// Gives totals in place of the entries.
+    pub const fn aggregate(mut self, aggregate: Aggregate) -> Self {
+        self.spec.selection.is_count = matches!(aggregate, Aggregate::Count);
+        self.spec.selection.grouping = match aggregate {
+            Aggregate::Count => None,
+            Aggregate::Sum => Some(Grouping { parts: 0, has_sum: true }),
+            Aggregate::Counts => Some(Grouping { parts: 1, has_sum: false }),
+            Aggregate::Sums => Some(Grouping { parts: 1, has_sum: true }),
+        };
+        self
     }
 
     /// Adds one part to the prefix. The text is never read as JSON.
@@ -80,24 +108,29 @@ impl RawIndexQuery {
         };
         match (name, text) {
             ("prefix", _) => self.extend_prefix(key()),
-            ("starts_with", _) => self.selection.starts_with = Some(text.to_owned()),
+            ("starts_with", _) => self.spec.selection.starts_with = Some(text.to_owned()),
             ("from", _) => {
-                self.selection.start = Some(KeyBound { parts: self.checked(key()), is_included: true })
+                self.spec.selection.start = Some(KeyBound { parts: self.checked(key()), is_included: true })
             }
-            ("to" | "below", _) if self.selection.end.is_some() => {
+            ("to" | "below", _) if self.spec.selection.end.is_some() => {
                 self.refuse("give `to` or `below`, not both")
             }
             ("to" | "below", _) => {
-                self.selection.end = Some(KeyBound { parts: self.checked(key()), is_included: name == "to" })
+                self.spec.selection.end =
+                    Some(KeyBound { parts: self.checked(key()), is_included: name == "to" })
             }
-            ("order", "asc" | "desc") => self.selection.is_descending = text == "desc",
-            ("order", "any") => self.allows_any_order = true,
+            ("order", "asc" | "desc") => self.spec.selection.is_descending = text == "desc",
+            ("order", "any") => self.spec.allows_any_order = true,
             ("order", _) => self.refuse("the order is any, asc or desc"),
-            ("allow_partial", "true" | "false") => self.allows_partial = text == "true",
+            ("allow_partial", "true" | "false") => self.spec.allows_partial = text == "true",
             ("allow_partial", _) => self.refuse("allow_partial is true or false"),
-            ("limit", _) => self.selection.limit = text.parse().unwrap_or_default(),
+            ("limit", _) => self.spec.selection.limit = text.parse().unwrap_or_default(),
             ("after", _) => match text.parse() {
                 Ok(cursor) => self.continue_at(Some(cursor)),
+                Err(error) => self.mistake = Some(error),
+            },
+            ("until", _) => match text.parse() {
+                Ok(cursor) => self.end_at(Some(cursor)),
                 Err(error) => self.mistake = Some(error),
             },
             _ => self.refuse(&format!("the parameters are {}", Self::PARAMETERS.join(", "))),
@@ -105,79 +138,62 @@ impl RawIndexQuery {
         self
     }
 
-    /// Runs the query.
-    pub fn json_page(self) -> BoxFuture<'static, Result<IndexPage<Value>, IndexError>> {
-        self.json_page_in(JsonForm::Loose)
-    }
-
-    /// The same for one form of JSON.
-    pub fn json_page_in(self, form: JsonForm) -> BoxFuture<'static, Result<IndexPage<Value>, IndexError>> {
-        let (pools, kind, source) =
-            (Pools::of(&self.system), self.selection.kind.clone(), self.selection.index.clone());
-        let page = self.page(|key| Ok(Bytes::copy_from_slice(key)));
+    /// Runs the query, and gives its result in this form of JSON.
+    pub fn json(mut self, form: JsonForm) -> BoxFuture<'static, Result<Value, IndexError>> {
+        self.spec.columns.iter_mut().for_each(|it| it.json = Some(form));
         Box::pin(async move {
-            let IndexPage { entries, next, is_partial } = page.await?;
-            let mut keys: Vec<Bytes> = entries.iter().map(|it| it.key.clone()).collect();
-            if keys.iter().any(|key| has_long_float(key))
-                && let Some(pool) = pools.and_then(|it| it.known_of_kind(&kind))
-            {
-                keys = pool
-                    .ask_json(0, AskJson { kind, source, form, values: keys.clone() })
-                    .await
-                    .unwrap_or(keys);
-            }
-            let mut page = IndexPage { entries: Vec::new(), next, is_partial };
-            for (IndexEntry { id, .. }, key) in entries.into_iter().zip(keys) {
-                page.entries.push(IndexEntry {
-                    key: key_in_form(&key, form).map_err(|_| IndexError::MixedVersions)?,
-                    id,
-                });
-            }
-            Ok(page)
+            let shape = JsonShape { form, has_results: true };
+            self.run().await?.into_json(&self.system, &self.spec.selection, shape).await
         })
     }
 
     pub(super) fn new(system: &ActorSystem, kind: &str, index: &str) -> Self {
         let (kind, index) = (kind.to_owned(), index.to_owned());
-        let selection = IndexSelection { kind, index, limit: DEFAULT_LIMIT, ..IndexSelection::default() };
-        Self {
-            system: system.clone(),
-            selection,
-            source: None,
-            cursor_source: None,
-            is_foreign: false,
-            allows_partial: false,
-            allows_any_order: false,
-            deadline: DEADLINE,
-            mistake: None,
-        }
+        Self::of_selection(
+            system,
+            IndexSelection { kind, index, limit: DEFAULT_LIMIT, ..IndexSelection::default() },
+        )
     }
 
     pub(crate) fn of_selection(system: &ActorSystem, selection: IndexSelection) -> Self {
-        Self { selection, ..Self::new(system, "", "") }
+        let spec = QuerySpec { selection, deadline: DEADLINE, ..QuerySpec::default() };
+        Self { system: system.clone(), spec, mistake: None }
     }
 
     pub(crate) fn into_selection(self) -> Result<IndexSelection, IndexError> {
-        self.selection.check_limits()?;
-        self.mistake.map_or(Ok(self.selection), Err)
+        self.spec.selection.check_limits()?;
+        self.mistake.map_or(Ok(self.spec.selection), Err)
     }
 
     /// Fails as a listing of all its entries would at the first page, in any order.
-    pub(crate) fn probe(mut self) -> BoxFuture<'static, Result<FoundEntries, IndexError>> {
-        self.selection.limit = 1;
-        self.allows_any_order = true;
-        self.entries()
+    pub(crate) async fn probe(mut self) -> Result<(), IndexError> {
+        self.spec.selection.limit = 1;
+        self.spec.allows_any_order = true;
+        self.run().await.map(drop)
+    }
+
+    pub(crate) fn run(&self) -> BoxFuture<'_, Result<QueryResult, IndexError>> {
+        Box::pin(async move {
+            self.mistake.clone().map_or(Ok(()), Err)?;
+            self.spec.run(&self.system, None).await
+        })
+    }
+
+    pub(super) fn into_result(self) -> BoxFuture<'static, Result<QueryResult, IndexError>> {
+        Box::pin(async move { self.run().await })
     }
 
     pub(super) fn continue_at(&mut self, cursor: Option<IndexCursor>) {
-        let parts = cursor.as_ref().map(IndexCursor::split);
-        self.selection.after = parts.map(|(entry, _)| Bytes::copy_from_slice(entry));
-        self.cursor_source = parts.and_then(|(_, source)| source);
+        (self.spec.selection.after, self.spec.cursor_tags[0]) = parts_of(cursor);
+    }
+
+    pub(super) fn end_at(&mut self, cursor: Option<IndexCursor>) {
+        (self.spec.selection.until, self.spec.cursor_tags[1]) = parts_of(cursor);
     }
 
     pub(super) fn extend_prefix(&mut self, parts: Result<Vec<u8>, KeyError>) {
         let parts = self.checked(parts);
-        self.selection.prefix = [&self.selection.prefix[..], &parts[..]].concat().into();
+        self.spec.selection.prefix = [&self.spec.selection.prefix[..], &parts[..]].concat().into();
     }
 
     /// After an error, the query fails when it runs.
@@ -185,60 +201,13 @@ impl RawIndexQuery {
         key.inspect_err(|error| self.refuse(&error.0)).unwrap_or_default().into()
     }
 
-    pub(crate) fn page<K: 'static>(
-        self,
-        read: fn(&[u8]) -> Result<K, KeyError>,
-    ) -> BoxFuture<'static, Result<IndexPage<K>, IndexError>> {
-        let (limit, found) = (self.selection.limit as usize, self.entries());
-        let entry = move |entry: &Bytes| {
-            let (key, id) = split_key(entry)?;
-            Some(IndexEntry { key: read(key).ok()?, id: str::from_utf8(id).ok()?.to_owned() })
-        };
-        Box::pin(async move {
-            let FoundEntries { entries: found, source, is_partial, .. } = found.await?;
-            let next = (found.len() > limit).then(|| IndexCursor::new(&found[limit - 1], source));
-            let entries: Option<_> = found.iter().take(limit).map(entry).collect();
-            // The hosts read each key back, so this caller has another type for it.
-            Ok(IndexPage { entries: entries.ok_or(IndexError::MixedVersions)?, next, is_partial })
-        })
-    }
-
-    pub(super) fn count(mut self) -> BoxFuture<'static, Result<IndexCount, IndexError>> {
-        self.selection.is_count = true;
-        Box::pin(async move {
-            self.entries().await.map(|it| IndexCount { entries: it.count, is_partial: it.is_partial })
-        })
-    }
-
-    fn entries(self) -> BoxFuture<'static, Result<FoundEntries, IndexError>> {
-        let Self { system, selection, mut source, cursor_source, is_foreign, deadline, mistake, .. } = self;
-        let Self { allows_partial, allows_any_order, .. } = self;
-        Box::pin(async move {
-            mistake.map_or_else(|| selection.check_limits(), Err)?;
-            let until = Instant::now() + deadline;
-            let pool = timeout_at(until, async { Pools::of(&system)?.route(&selection.kind).await }).await;
-            let unknown =
-                || IndexError::Unavailable("no pool of shards is known that hosts its kind".to_owned());
-            let pool = pool.ok().flatten().ok_or_else(unknown)?;
-            // A trait has no body, but the caller's own program may host the kind.
-            if source.is_none() && selection.version.is_some() {
-                source = HostedDeclarations::index_source(&system, &selection.kind, &selection.index);
-            }
-            let fan_out =
-                FanOut { pool: &pool, selection: &selection, is_foreign, allows_any_order, source, until };
-            let found = fan_out.run().await?;
-            if cursor_source.is_some() && cursor_source != found.source {
-                let reason = "the cursor is from another version of the index: begin at the first page";
-                return Err(IndexError::invalid(reason));
-            }
-            if found.is_partial && !allows_partial {
-                return Err(IndexError::Incomplete { id: found.left_out });
-            }
-            Ok(found)
-        })
-    }
-
-    fn refuse(&mut self, reason: &str) {
+    pub(super) fn refuse(&mut self, reason: &str) {
         self.mistake.get_or_insert_with(|| IndexError::invalid(reason));
     }
+}
+
+/// The entry and the tag of a cursor.
+fn parts_of(cursor: Option<IndexCursor>) -> (Option<Bytes>, Option<u64>) {
+    let (entry, tag) = cursor.as_ref().map(IndexCursor::split).unzip();
+    (entry.map(Bytes::copy_from_slice), tag.flatten())
 }

@@ -75,7 +75,7 @@ pub(crate) fn index_turn(
     let Some(exists) = exists_after(entity, changes) else { return Ok(()) };
     let mut result = Ok(());
     for index in indexes {
-        let keys = if exists { index.keys_of(state) } else { Ok(Vec::new()) };
+        let keys = if exists { index.stored_keys_of(entity, state) } else { Ok(Vec::new()) };
         let index = IndexRows { kind: kind_of(entity), name: index.name };
         match rows.map(|rows| rows.scan(&RowScan::of_key(&index.list(entity)))).transpose() {
             Ok(stored) => match (keys, list_in(&stored.unwrap_or_default())) {

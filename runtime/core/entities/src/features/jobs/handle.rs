@@ -153,7 +153,7 @@ impl<K: EntityKind> EntityJob<K> {
     }
 
     async fn accept_partial(&self, progress: JobProgress) -> Result<JobProgress, JobError> {
-        if self.range.as_ref().is_some_and(|range| range.allows_partial) {
+        if self.range.as_ref().is_some_and(|range| range.spec.allows_partial) {
             return Ok(progress);
         }
         let named = self.refusal_of_range().await;

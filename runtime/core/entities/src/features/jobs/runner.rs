@@ -135,13 +135,13 @@ impl JobRunner {
             IndexSelection { limit: count as u32, ..range.clone() },
         );
         // The handle of the job refuses a partial result.
-        query.allows_partial = true;
-        query.allows_any_order = true;
+        query.spec.allows_partial = true;
+        query.spec.allows_any_order = true;
         match &position.cursor {
             Some(cursor) => query = query.parameter("after", cursor),
             None => position.progress.total = 0,
         }
-        let page = query.page(|_| Ok(())).await;
+        let page = query.run().await.and_then(|result| result.page_with(|_| Ok(())));
         // A deploy has built the index again.
         if matches!(page, Err(IndexError::Invalid(_))) {
             position.cursor = None;

@@ -104,6 +104,25 @@ impl LiveAnswer {
             memory,
         })
     }
+
+    /// The answer of a list: its JSON for readers that take that, and otherwise its encoded result. `watch_bytes` is the memory of its watches on the hosts.
+    pub(super) fn of_list(
+        encoded: Bytes,
+        watch_bytes: usize,
+        total: &MemoryBudget,
+    ) -> Result<Self, LiveReadError> {
+        Ok(Self {
+            memory: LiveMemory::take(total, encoded.len() + watch_bytes)?,
+            json: OnceLock::from(Some(encoded.clone())),
+            encoded,
+            last: None,
+            era: 0,
+            revisions: None,
+            is_empty_page: false,
+            is_tail: false,
+            is_fallible: false,
+        })
+    }
 }
 
 impl PartialEq for LiveAnswer {

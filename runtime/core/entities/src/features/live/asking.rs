@@ -1,30 +1,28 @@
-//! The task of one question: asks the entity, one ask at a time, whenever the answer may have changed.
+//! The task of one question: asks its entity or its list, one ask at a time, whenever the answer may have changed.
 
 use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_actors::actor::EntityEnvelope;
+use futures_util::future::select_all;
 use synod_actors::entity_name::kind_of;
-use synod_actors::overload::PossibleEffect;
 use synod_actors::retry::Backoff;
 use synod_wire::error::Cause;
-use synod_wire::{decode, encode_body, encode_named};
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::features::live::answer::LiveAnswer;
+use crate::features::live::attempt::AskAttempt;
 use crate::features::live::error::LiveReadError;
+use crate::features::live::list_asks::ask_list;
 use crate::features::live::polling::polled_queue;
 use crate::features::live::questions::{FinishedAsk, LiveQuestion, LiveQuestions, PolledQueue, QuestionKey};
 use crate::features::live::update::ReadFreshness;
-use crate::messages::live::{LIVE_ASK, LiveAsk, LiveReply, WatchId};
-use crate::routing::handle::Entities;
+use crate::messages::live::{ListWatch, LiveAsk, LiveReply, WatchId, WatchQueue};
+use crate::naming::placement_key::shard_of;
 use crate::routing::pools::Pools;
 
-/// Minimum time between two asks, so that a busy entity or many new readers cause few.
-pub(super) const ASK_INTERVAL: Duration = Duration::from_millis(10);
 /// It is long, because an ask that starts again goes to the end of its queue. Under overload, none would then get its answer.
 const ASK_TIMEOUT: Duration = Duration::from_secs(60);
 /// After this time without an answer a question counts as retrying, and its readers as stale.
@@ -34,10 +32,12 @@ const UNREACHABLE_AFTER: Duration = Duration::from_secs(20);
 /// An ask holds its permit at most so long, because its entity may be locked or its host silent.
 const PERMIT_TIMEOUT: Duration = Duration::from_millis(500);
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1));
+/// How often a list is asked that leaves entities out. No watch fires when the last gap closes.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Runs until the question is closed.
 pub(super) async fn keep_current(pools: Arc<Pools>, all: Arc<LiveQuestions>, question: Arc<LiveQuestion>) {
-    let (mut queue, mut pauses) = (None::<Arc<PolledQueue>>, pools.system.pauses(BACKOFF));
+    let (mut queues, mut pauses) = (Vec::<Arc<PolledQueue>>::new(), pools.system.pauses(BACKOFF));
     let (mut is_retrying, mut unanswered_since, mut heavy_number) = (false, None, None);
     let mut set_retrying = |is: bool| {
         all.retrying.inc_by(i64::from(is) - i64::from(std::mem::replace(&mut is_retrying, is)));
@@ -47,61 +47,64 @@ pub(super) async fn keep_current(pools: Arc<Pools>, all: Arc<LiveQuestions>, que
             question.outdated.notified().await;
             continue;
         }
-        let next = Instant::now() + ASK_INTERVAL;
-        let since = *unanswered_since.get_or_insert_with(Instant::now);
-        let watch = WatchId { process: all.process, question: question.watch_number() };
-        heavy_number = heavy_number.or(watch.is_heavy().then_some(watch.question));
+        let asked = Instant::now();
+        let since = *unanswered_since.get_or_insert(asked);
+        let id = WatchId { process: all.process, question: question.watch_number() };
+        heavy_number = heavy_number.or(id.is_heavy().then_some(id.question));
         // In a box, because most questions only wait.
-        let reply = Box::pin(async {
+        let attempt = Box::pin(async {
             let degrading = async {
                 sleep_until(since + SLOW_AFTER).await;
                 set_retrying(true);
                 question.degrade(ReadFreshness::Stale);
                 sleep_until(since + UNREACHABLE_AFTER).await;
-                ownerless(&pools, &question.key.entity, watch).await;
+                ownerless(&pools, &question.key, id).await;
                 question.degrade(ReadFreshness::Unreachable);
                 pending().await
             };
             tokio::select! {
                 biased;
                 never = degrading => never,
-                reply = ask(&pools, &all, &question, watch) => reply,
+                attempt = ask(&pools, &all, &question, ListWatch { id, ask: began }, since) => attempt,
             }
         });
-        let result = match reply.await {
-            Ok((pool, LiveReply::Answer { encoded, pages, queue: name, era, revisions })) => {
-                queue = Some(polled_queue(&all, pool, &question.key.entity, name));
-                LiveAnswer::new((encoded, question.key.is_fallible), pages, era, revisions, &all.budget)
-                    .map(Arc::new)
-            }
-            Ok((_, LiveReply::NotReadOnly)) => Err(LiveReadError::NotReadOnly),
-            Ok((_, LiveReply::Overloaded)) => Err(LiveReadError::Overloaded),
-            Err(cause) if cause.is_passing() => {
-                set_retrying(true);
-                sleep(pauses.take()).await;
-                continue;
-            }
-            Err(cause) => Err(LiveReadError::of(cause)),
+        let AskAttempt { result, queues: named, interval, needs_refresh } = attempt.await;
+        // A failed ask may leave earlier watches, which the question has to drop at its end.
+        let is_answered = matches!(result, Some(Ok(_)));
+        queues.retain(|old| {
+            !is_answered && !old.lost.initialized() && !named.iter().any(|it| Arc::ptr_eq(it, old))
+        });
+        queues.extend(named);
+        let Some(result) = result else {
+            set_retrying(true);
+            sleep(pauses.take()).await;
+            continue;
         };
         set_retrying(false);
         unanswered_since = None;
         pauses.reset();
-        let watched = queue.as_ref().filter(|_| result.is_ok());
         question.publish(FinishedAsk { began, ended: all.tick(), result });
         tokio::select! {
             biased;
             () = question.outdated.notified() => {}
-            () = lost(watched) => {}
+            () = lost(&queues), if is_answered && !queues.is_empty() => {}
+            () = async { Box::pin(sleep(REFRESH_INTERVAL)).await }, if needs_refresh => {}
         }
-        if Instant::now() < next {
-            sleep_until(next).await;
+        if Instant::now() < asked + interval {
+            sleep_until(asked + interval).await;
         }
     }
     set_retrying(false);
-    queue.iter().for_each(|queue| queue.dropped.lock().extend(heavy_number.into_iter().chain([question.id])));
+    for queue in queues {
+        queue.dropped.lock().extend(heavy_number.into_iter().chain([question.id]));
+    }
 }
 
-async fn ownerless(pools: &Pools, entity: &str, watch: WatchId) {
+/// A list learns that only from the end of an ask.
+async fn ownerless(pools: &Pools, QuestionKey { entity, list, .. }: &QuestionKey, watch: WatchId) {
+    if list.is_some() {
+        return pending().await;
+    }
     while pools.route(kind_of(entity)).await.is_some_and(|it| !it.live_sender(watch).is_ownerless(entity)) {
         sleep(SLOW_AFTER).await;
     }
@@ -126,55 +129,88 @@ async fn permit_of(question: &LiveQuestion) -> Option<OwnedSemaphorePermit> {
     permit
 }
 
+/// The question has had no answer since `since`.
 async fn ask(
     pools: &Pools,
-    all: &LiveQuestions,
+    all: &Arc<LiveQuestions>,
+    question: &LiveQuestion,
+    watch: ListWatch,
+    since: Instant,
+) -> AskAttempt {
+    let Some(spec) = &question.key.list else {
+        return ask_entity(pools, all, question, watch.id).await.unwrap_or_else(|cause| {
+            AskAttempt::new((!cause.is_passing()).then(|| Err(LiveReadError::of(cause))))
+        });
+    };
+    let permit = permit_of(question).await;
+    if question.is_unwanted() {
+        return AskAttempt::new(None);
+    }
+    all.asks.inc();
+    let (attempt, is_unavailable) =
+        holding(permit, Box::pin(ask_list(pools, all, &question.key, spec, watch))).await;
+    if is_unavailable && since.elapsed() >= UNREACHABLE_AFTER {
+        question.degrade(ReadFreshness::Unreachable);
+    }
+    attempt
+}
+
+async fn ask_entity(
+    pools: &Pools,
+    all: &Arc<LiveQuestions>,
     question: &LiveQuestion,
     watch: WatchId,
-) -> Result<(Arc<Entities>, LiveReply), Cause> {
+) -> Result<AskAttempt, Cause> {
     let QuestionKey { entity, message, body, is_foreign, follows, after, tail, json, is_shown, .. } =
         question.key.clone();
     let Some(pool) = pools.route(kind_of(&entity)).await.filter(|it| pools.is_ready(it)) else {
         let is_unknown = pools.is_listed(kind_of(&entity)) == Some(false);
         return Err(if is_unknown { Cause::Unsupported } else { Cause::Unreachable });
     };
-    let queues = pool.live_sender(watch);
-    let permit = permit_of(question).await.filter(|_| !queues.is_ownerless(&entity));
+    let permit = permit_of(question).await.filter(|_| !pool.live_sender(watch).is_ownerless(&entity));
     if question.is_unwanted() {
         return Err(Cause::Stopped);
     }
-    let ask =
-        LiveAsk { watch, message, body, follows, after, json, is_shown, tail, wants_revisions: follows };
-    let body = if ask.json.is_some() || ask.is_shown || ask.follows {
-        encode_named(&ask, None).ok_or(Cause::Encode)?
-    } else {
-        encode_body(&ask)
-    };
-    let (until, (sender, mut reply)) = (Instant::now() + ASK_TIMEOUT, oneshot::channel());
-    let envelope = EntityEnvelope {
-        entity,
-        message: LIVE_ASK,
-        id: "",
+    let ask = LiveAsk {
+        watch,
+        message,
         body,
-        until,
-        is_foreign,
-        answer: Some(sender),
-        tell: None,
-        trace: None,
-        effect: Some(PossibleEffect::NONE),
+        follows,
+        after,
+        json,
+        is_shown,
+        tail,
+        wants_revisions: follows,
+        list_ask: None,
     };
-    queues.enqueue(envelope).map_err(|_| Cause::MailboxFull)?;
     all.asks.inc();
-    let early = timeout(PERMIT_TIMEOUT, &mut reply).await;
-    drop(permit);
-    let reply = if early.is_ok() { early } else { timeout_at(until, reply).await };
-    let reply = reply.map_err(|_| Cause::Timeout)?.map_err(|_| Cause::Cancelled)?;
-    Ok((pool, decode(&reply.map_err(|error| error.cause)?, usize::MAX).map_err(|_| Cause::Decode)?))
+    let reply = pool.ask_live(entity.clone(), &ask, is_foreign, Instant::now() + ASK_TIMEOUT);
+    let error = match holding(permit, reply).await? {
+        LiveReply::Answer { encoded, pages, queue: (host, id), era, revisions } => {
+            let shard = shard_of(entity.as_bytes(), pool.placements().shards());
+            let answer =
+                LiveAnswer::new((encoded, question.key.is_fallible), pages, era, revisions, &all.budget);
+            let queues = vec![polled_queue(all, pool, WatchQueue { host, id, shard })];
+            return Ok(AskAttempt { queues, ..AskAttempt::new(Some(answer.map(Arc::new))) });
+        }
+        LiveReply::NotReadOnly => LiveReadError::NotReadOnly,
+        LiveReply::Overloaded => LiveReadError::Overloaded,
+        LiveReply::Gone => LiveReadError::of(Cause::Decode),
+    };
+    Ok(AskAttempt::new(Some(Err(error))))
 }
 
-async fn lost(queue: Option<&Arc<PolledQueue>>) {
-    match queue {
-        Some(queue) => *queue.lost.wait().await,
-        None => pending().await,
+/// Keeps the permit during the beginning of an ask.
+async fn holding<T>(permit: Option<OwnedSemaphorePermit>, ask: impl Future<Output = T>) -> T {
+    let mut ask = pin!(ask);
+    if let Ok(early) = timeout(PERMIT_TIMEOUT, &mut ask).await {
+        return early;
     }
+    drop(permit);
+    ask.await
+}
+
+/// Completes when the watches in one of the queues may never fire.
+async fn lost(queues: &[Arc<PolledQueue>]) {
+    select_all(queues.iter().map(|queue| Box::pin(queue.lost.wait()))).await;
 }

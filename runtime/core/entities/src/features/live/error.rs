@@ -2,8 +2,10 @@
 
 use synod_wire::error::{AskError, Cause};
 
+use crate::messages::index_error::IndexError;
+
 /// Why a live read has ended. It had no effect. A read waits while its entity has no host, so that is no error.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LiveReadError {
     /// The message fails, as it would without a live read.
@@ -24,6 +26,9 @@ pub enum LiveReadError {
         "the entity was restored after this cursor, or has a new row below it: drop the rows that you have, and follow without a cursor"
     )]
     Restored,
+    /// The query of a live list fails, as it would without a live read. An open list waits while its index is built or has no host.
+    #[error("{0}")]
+    Query(IndexError),
     /// This node or the host has reached its limit of memory for live reads.
     #[error("there are too many live reads: try again later, or at another node")]
     Overloaded,

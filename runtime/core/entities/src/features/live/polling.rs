@@ -6,8 +6,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use crate::features::live::questions::{LiveQuestions, PolledQueue};
-use crate::messages::live::{BATCH_MAX, POLL_WAIT, PollWatches};
-use crate::naming::placement_key::shard_of;
+use crate::messages::live::{BATCH_MAX, POLL_WAIT, PollWatches, WatchQueue};
 use crate::routing::handle::Entities;
 use crate::routing::locator::RegionRef;
 
@@ -16,21 +15,20 @@ const TIMEOUT: Duration = POLL_WAIT.saturating_add(Duration::from_millis(1_500))
 /// Keeps questions from asking without a pause if a host answers them and fails its polls.
 const FAILURE_PAUSE: Duration = Duration::from_millis(100);
 
-/// The queue that an answer of `entity` has named. Starts its poll if there is none.
+/// The queue that an answer has named. Starts its poll if there is none.
 pub(super) fn polled_queue(
     all: &Arc<LiveQuestions>,
     pool: Arc<Entities>,
-    entity: &str,
-    name: (String, u64),
+    named: WatchQueue,
 ) -> Arc<PolledQueue> {
+    let (name, shard) = ((named.host, named.id), named.shard);
     let mut polled = all.polled.lock();
     if let Some(queue) = polled.get(&name) {
         return queue.clone();
     }
     let queue = polled.entry(name.clone(), Arc::default).clone();
     drop(polled);
-    let (all, own, shard) =
-        (all.clone(), queue.clone(), shard_of(entity.as_bytes(), pool.placements().shards()));
+    let (all, own) = (all.clone(), queue.clone());
     pool.system().core.clone().run(shard as usize, async move {
         let region = RegionRef::on(pool.system(), &pool.placements().pool, &name.0, shard).await;
         if poll(&all, &own, &name, region).await.is_none() {

@@ -18,6 +18,7 @@ use synod_wire::JsonForm;
 use synod_wire::error::Cause;
 use tokio::sync::{Notify, Semaphore, SetOnce};
 
+use crate::features::indexes::spec::QuerySpec;
 use crate::features::live::answer::{LiveAnswer, LiveMemory};
 use crate::features::live::error::LiveReadError;
 use crate::features::live::shares::{ClientShares, HEAVY_BYTES, ReaderCharge};
@@ -69,7 +70,9 @@ struct QuestionTable {
 /// All that an answer depends on. If a method takes the caller's identity, that is in `body`.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub(super) struct QuestionKey {
+    /// For a list, its kind and the name of its index.
     pub(super) entity: EntityName,
+    pub(super) list: Option<Arc<QuerySpec>>,
     pub(super) message: u32,
     pub(super) body: Bytes,
     pub(super) is_foreign: bool,
@@ -235,7 +238,8 @@ impl Service for LiveQuestions {
 
 impl QuestionKey {
     fn bytes(&self) -> usize {
-        self.entity.len() + self.body.len() + self.after.as_ref().map_or(0, Bytes::len)
+        let list_bytes = self.list.as_ref().map_or(0, |it| size_of::<QuerySpec>() + it.bytes());
+        self.entity.len() + list_bytes + self.body.len() + self.after.as_ref().map_or(0, Bytes::len)
     }
 
     /// The memory of a reader that has its question and this answer to itself.

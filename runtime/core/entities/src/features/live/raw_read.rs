@@ -14,19 +14,21 @@ use synod_wire::error::Cause;
 use tokio::time::{Instant, sleep};
 
 use crate::features::live::answer::LiveAnswer;
-use crate::features::live::asking::{ASK_INTERVAL, keep_current};
+use crate::features::live::asking::keep_current;
+use crate::features::live::attempt::ASK_INTERVAL;
 use crate::features::live::error::LiveReadError;
 use crate::features::live::questions::{LiveQuestions, QuestionKey, QuestionNews, QuestionShare};
 use crate::features::live::shares::ReaderCharge;
 use crate::features::live::update::{LiveUpdate, ReadFreshness};
+use crate::messages::index_error::IndexError;
 use crate::model::collections::page::RowCursor;
 use crate::model::principal::Principal;
 use crate::routing::handle::Entities;
 use crate::routing::pools::Pools;
 
 /// Maximum size of the encoded message.
-const BODY_BYTES_MAX: usize = 16 << 10;
-/// During a deploy, an entity may move to a host that lacks the method. An open read then asks so often, with this pause.
+pub(super) const BODY_BYTES_MAX: usize = 16 << 10;
+/// During a deploy, an entity may move to a host that lacks the method or the index. An open read then asks so often, with this pause.
 const UNSUPPORTED_RETRIES: (u32, Duration) = (300, Duration::from_secs(1));
 
 /// A live read that has not begun, for callers without the types of the message and its answer.
@@ -160,14 +162,11 @@ impl RawLiveRead {
             is_fallible: true,
             ..QuestionKey::default()
         };
-        Self {
-            system: system.map_err(LiveReadError::of),
-            key,
-            era: None,
-            revision: None,
-            has_cursor: false,
-            client: None,
-        }
+        Self::of_key(system.map_err(LiveReadError::of), key)
+    }
+
+    pub(super) const fn of_key(system: Result<ActorSystem, LiveReadError>, key: QuestionKey) -> Self {
+        Self { system, key, era: None, revision: None, has_cursor: false, client: None }
     }
 
     /// Moves the cursor behind the rows of an answer.
@@ -207,7 +206,9 @@ impl LiveReader {
                 (self.share, self.freshness) = (Some(share), freshness);
                 Ok(freshness.update())
             }
-            Err(LiveReadError::Unsupported) if self.retries > 0 => {
+            Err(LiveReadError::Unsupported | LiveReadError::Query(IndexError::NoIndex(_)))
+                if self.retries > 0 =>
+            {
                 (self.retries, self.since, self.freshness) = (self.retries - 1, None, ReadFreshness::Stale);
                 sleep(UNSUPPORTED_RETRIES.1).await;
                 Ok(LiveUpdate::Stale)
@@ -243,15 +244,17 @@ impl LiveReader {
         }
         self.joined = Some(Instant::now());
         let RawLiveRead { system, key, client, .. } = &self.read;
-        let (system, unreachable) = (system.clone()?, LiveReadError::of(Cause::Unreachable));
-        let pools = Pools::of(&system).ok_or(unreachable)?;
-        let all = pools.feature::<LiveQuestions>().ok_or(unreachable)?;
+        let (system, unreachable) = (system.clone()?, || LiveReadError::of(Cause::Unreachable));
+        let pools = Pools::of(&system).ok_or_else(unreachable)?;
+        let all = pools.feature::<LiveQuestions>().ok_or_else(unreachable)?;
         self.charge =
             self.charge.take().or_else(|| client.map(|it| all.shares.charge(it, all.budget.clone())));
         let (share, is_new) = all.join(key, self.since.unwrap_or_else(|| all.tick()), self.charge.clone())?;
         if is_new {
             let task = keep_current(pools, all, share.question.clone());
-            system.core.run(number_of(&key.entity) as usize, task);
+            let place =
+                if key.list.is_some() { share.question.id as usize } else { number_of(&key.entity) as usize };
+            system.core.run(place, task);
         }
         Ok(share)
     }

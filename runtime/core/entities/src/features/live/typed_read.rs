@@ -1,22 +1,23 @@
 //! [`LiveRead`]: the answers of a reading method as a stream.
 
-use std::marker::PhantomData;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use futures_util::stream::{BoxStream, Stream, StreamExt, empty};
-use synod_actors::actor::{Accepts, Invocation, RemoteMessage, RemoteValue};
+use synod_actors::actor::{Accepts, Invocation, RemoteMessage};
 use synod_wire::error::Cause;
-use synod_wire::{Decoder, Form, Wire, encode};
+use synod_wire::{DecodeError, Decoder, Form, Wire, decode, encode};
 
+use crate::features::indexes::result::ResultReader;
 use crate::features::live::answer::LiveAnswer;
 use crate::features::live::error::LiveReadError;
 use crate::features::live::raw_read::RawLiveRead;
 use crate::features::live::update::LiveUpdate;
 use crate::model::collections::page::RowCursor;
 
-/// The answer of an entity's method, now and whenever it differs. [`Invocation::live`](crate::EntityCall::live) and [`Invocation::follow`](crate::EntityCall::follow) give it.
+/// The answer of an entity's method or of a query, now and whenever it differs.
+/// [`Invocation::live`](crate::EntityCall::live), [`Invocation::follow`](crate::EntityCall::follow) and [`IndexQuery::live`](crate::IndexQuery::live) give it.
 ///
 /// Each answer is committed, and not older than the one before. The stream waits while the entity has no host.
 /// It ends after an error, and after an `Err` of the method.
@@ -25,7 +26,13 @@ pub struct LiveRead<T> {
     read: RawLiveRead,
     answers: Option<BoxStream<'static, Result<LiveUpdate, LiveReadError>>>,
     is_live: bool,
-    value: PhantomData<fn() -> T>,
+    reader: AnswerReader<T>,
+}
+
+/// Gives an answer its type.
+pub(super) enum AnswerReader<T> {
+    Entity(fn(&mut Decoder, &Bytes, usize) -> Result<T, DecodeError>),
+    List(ResultReader<T>),
 }
 
 /// Watches a method that only reads.
@@ -35,7 +42,7 @@ pub(crate) fn live_read<I: Accepts<M>, M: RemoteMessage>(call: Invocation<I, M>)
     let entity = encoded.and(call.to.entity_target().ok_or(Cause::Unsupported));
     let mut read = RawLiveRead::new(entity, M::ID, body.freeze());
     read.key.is_fallible = <M::Result as Wire>::IS_STD_RESULT;
-    LiveRead { read, answers: None, is_live: false, value: PhantomData }
+    LiveRead::new(read, AnswerReader::Entity(|decoder, encoded, limit| decoder.decode(encoded, limit)))
 }
 
 /// Watches a method that reads one ascending [page](crate::model::collections::range::RowRange::page) of a collection.
@@ -44,7 +51,7 @@ pub(crate) fn following_read<I: Accepts<M>, M: RemoteMessage>(call: Invocation<I
     LiveRead { read: live.read.following(), ..live }
 }
 
-impl<T: RemoteValue> LiveRead<T> {
+impl<T> LiveRead<T> {
     /// The next answer, or `None` after the end. Dropping the future loses no answer.
     pub async fn next(&mut self) -> Option<Result<T, LiveReadError>> {
         StreamExt::next(self).await
@@ -67,20 +74,32 @@ impl<T: RemoteValue> LiveRead<T> {
 
     /// Lets a follower begin after the [`cursor`](Self::cursor) of an earlier one, from any node.
     pub fn after(self, cursor: RowCursor) -> Self {
-        Self { read: self.read.after(cursor), answers: None, is_live: false, value: PhantomData }
+        Self::new(self.read.after(cursor), self.reader)
     }
 
     /// Lets a follower begin with the last `rows` rows of the range that its method reads. With 0 it gets only new rows.
     ///
     /// A cursor takes precedence, so a follower that resumes misses nothing.
     pub fn tail(self, rows: usize) -> Self {
-        Self { read: self.read.tail(rows), answers: None, is_live: false, value: PhantomData }
+        Self::new(self.read.tail(rows), self.reader)
+    }
+
+    pub(super) const fn new(read: RawLiveRead, reader: AnswerReader<T>) -> Self {
+        Self { read, answers: None, is_live: false, reader }
     }
 
     fn decoded(&mut self, answer: &LiveAnswer) -> Result<T, LiveReadError> {
-        let core = self.read.system.clone()?.core.clone();
-        let limit = core.settings.limits.message_bytes_max;
-        let Ok(value) = Decoder::new(core).decode(&answer.encoded, limit) else {
+        let system = self.read.system.clone()?;
+        let limit = system.core.settings.limits.message_bytes_max;
+        let value = match self.reader {
+            AnswerReader::Entity(read) => {
+                read(&mut Decoder::new(system.core.clone()), &answer.encoded, limit).ok()
+            }
+            AnswerReader::List(read) => {
+                decode(&answer.encoded, usize::MAX).ok().and_then(|it| read(it, &system).ok())
+            }
+        };
+        let Some(value) = value else {
             (self.answers, self.is_live) = (Some(empty().boxed()), false);
             return Err(LiveReadError::of(Cause::Decode));
         };
@@ -89,7 +108,7 @@ impl<T: RemoteValue> LiveRead<T> {
     }
 }
 
-impl<T: RemoteValue> Stream for LiveRead<T> {
+impl<T> Stream for LiveRead<T> {
     type Item = Result<T, LiveReadError>;
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {

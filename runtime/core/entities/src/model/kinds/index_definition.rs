@@ -16,8 +16,9 @@ use crate::naming::keys::decoding::{
 };
 use crate::naming::keys::encoding::{KeyOrder, encode_key_in};
 use crate::naming::keys::order::{FlawsFn, check_key_type};
-use crate::naming::keys::parts::KeyError;
+use crate::naming::keys::parts::{KeyError, text_part};
 use crate::naming::keys::spelling::respelled;
+use crate::naming::placement_key::placement_key;
 
 /// Maximum number of indexes of a kind.
 pub(crate) const INDEXES_MAX: usize = 16;
@@ -32,6 +33,8 @@ pub trait EntityIndex: 'static {
     const NAME: &'static str;
     /// The number in `#[index(version = 2)]`. Default 1.
     const VERSION: u32;
+    /// Whether it is declared with `#[index(placed)]`, so that each placement key has its own part of it.
+    const IS_PLACED: bool = false;
     /// `None` if a trait declares the index.
     #[doc(hidden)]
     const METHOD_SOURCE: Option<&'static str> = None;
@@ -46,6 +49,7 @@ pub trait EntityIndex: 'static {
 pub struct IndexDefinition {
     pub(crate) name: &'static str,
     pub(crate) version: u32,
+    pub(crate) is_placed: bool,
     /// The hash of its version and its method's source.
     pub(crate) source: u64,
     /// The hash of the name of the entity's type. It tells the programs of one simulation apart.
@@ -81,7 +85,8 @@ impl IndexDefinition {
         Self {
             name: X::NAME,
             version: X::VERSION,
-            source: source_hash(X::VERSION, source),
+            is_placed: X::IS_PLACED,
+            source: source_hash::<X>(source),
             entity_type: stable_hash(type_name::<E>().as_bytes()),
             key_type,
             check_key_type: check_key_type::<X::Key>,
@@ -118,6 +123,20 @@ impl IndexDefinition {
         Ok(keys)
     }
 
+    /// The same as the index stores them. In a placed index, each follows the entity's placement key.
+    pub(crate) fn stored_keys_of(
+        &self,
+        entity: &str,
+        state: &dyn Any,
+    ) -> Result<EncodedKeys, (Cause, String)> {
+        let keys = self.keys_of(state)?;
+        let Some(place) = placement_key(entity.as_bytes()).filter(|_| self.is_placed) else {
+            return Ok(keys);
+        };
+        let place = text_part(str::from_utf8(place).expect("the key ends before a colon"));
+        Ok(keys.iter().map(|key| [&place[..], key].concat()).collect())
+    }
+
     /// A stored key, for JSON.
     pub(crate) fn shown(&self, key: &[u8]) -> Option<Vec<u8>> {
         let show = self.show;
@@ -137,6 +156,6 @@ impl IndexDefinition {
 }
 
 /// Tells the versions of an index apart. It is stored, so it never changes.
-pub(crate) fn source_hash(version: u32, source: &str) -> u64 {
-    stable_hash(format!("{version} {source}").as_bytes())
+pub(crate) fn source_hash<X: EntityIndex>(source: &str) -> u64 {
+    stable_hash(format!("{}{} {source}", if X::IS_PLACED { "placed " } else { "" }, X::VERSION).as_bytes())
 }

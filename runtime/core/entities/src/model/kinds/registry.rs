@@ -216,6 +216,13 @@ impl Kinds {
             self.mistake.get_or_insert(format!("the kind {kind:?} has more than {INDEXES_MAX} indexes"));
         }
         for index in &definitions {
+            if index.is_placed && !kind.contains('@') {
+                let cure = "remove `placed`, or give the kind a placement key, as in \"order@tenant\"";
+                self.mistake.get_or_insert(format!(
+                    "the index {} of the kind {kind:?} is placed: {cure}",
+                    index.name
+                ));
+            }
             if let Err(error) = index.check_order() {
                 self.mistake.get_or_insert(format!("the index {} of the kind {kind:?}: {error}", index.name));
             }

@@ -38,10 +38,16 @@ pub(super) enum KeyPart {
     ListEnd,
 }
 
-/// The prefix of all keys that are a text which starts with `text`.
-pub(crate) fn text_prefix(text: &str) -> Vec<u8> {
+/// A text as one part.
+pub(crate) fn text_part(text: &str) -> Vec<u8> {
     let mut out = Vec::new();
     write_text(text, &mut out);
+    out
+}
+
+/// The prefix of all keys that are a text which starts with `text`.
+pub(crate) fn text_prefix(text: &str) -> Vec<u8> {
+    let mut out = text_part(text);
     out.pop();
     out
 }
@@ -54,26 +60,52 @@ pub(crate) fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
 
 /// Splits bytes at the [`END`] that follows a key.
 pub(crate) fn split_key(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (mut rest, mut depth) = (bytes, 0_usize);
-    loop {
-        match KeyPart::read(&mut rest).ok()? {
-            KeyPart::ListEnd if depth == 0 => return Some((&bytes[..bytes.len() - rest.len() - 1], rest)),
-            KeyPart::ListEnd => depth -= 1,
-            part => depth += usize::from(part == KeyPart::ListStart),
-        }
+    let (key, rest) = bytes.split_at(parts_of(bytes).map(<[u8]>::len).sum());
+    Some((key, rest.strip_prefix(&[END])?))
+}
+
+/// The parts of a key, up to an [`END`] or damage. A list counts as one.
+pub(crate) fn parts_of(mut key: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || key.split_off(..part_length(key)?))
+}
+
+/// The value of a part that is an integer.
+pub(crate) fn integer_in(mut part: &[u8]) -> Option<i128> {
+    match KeyPart::parse(&mut part)? {
+        KeyPart::Unsigned(number) => number.try_into().ok(),
+        KeyPart::Negative(number) => Some(number),
+        _ => None,
     }
 }
 
-/// The last `count` parts of a key. A list counts as one.
+/// The last `count` parts of a key.
 pub(super) fn last_parts(key: &[u8], count: usize) -> Option<&[u8]> {
-    let (mut rest, mut depth, mut tails) = (key, 0_usize, Vec::new());
-    while !rest.is_empty() {
-        tails.extend((depth == 0).then_some(rest));
-        let part = KeyPart::read(&mut rest).ok()?;
-        depth += usize::from(part == KeyPart::ListStart);
-        depth = depth.checked_sub(usize::from(part == KeyPart::ListEnd))?;
+    let skipped = parts_of(key).count().checked_sub(count)?;
+    Some(&key[parts_of(key).take(skipped).map(<[u8]>::len).sum()..])
+}
+
+/// It decodes nothing. A text or a byte string has no [`END`] inside.
+fn part_length(key: &[u8]) -> Option<usize> {
+    let (mut length, mut depth) = (0, 0_usize);
+    loop {
+        length += match *key.get(length)? {
+            END => {
+                depth = depth.checked_sub(1)?;
+                1
+            }
+            LIST => {
+                depth += 1;
+                1
+            }
+            NONE | FALSE | TRUE => 1,
+            TEXT | BYTES => 1 + key[length..].iter().position(|byte| *byte == END)?,
+            FLOAT => 9,
+            tag => 1 + usize::from(Some(tag.abs_diff(ZERO)).filter(|digits| *digits <= 16)?),
+        };
+        if depth == 0 {
+            return Some(length);
+        }
     }
-    tails.get(tails.len().checked_sub(count)?).copied()
 }
 
 impl KeyPart {

@@ -6,7 +6,7 @@ use std::panic::catch_unwind;
 
 use crate::naming::keys::dates::DatedKey;
 use crate::naming::keys::decoding::{KeyReading, RewriteKeyFn};
-use crate::naming::keys::parts::{KeyPart, last_parts};
+use crate::naming::keys::parts::{KeyPart, last_parts, parts_of};
 
 /// A missing part is the first of these that its type accepts. Numbers, booleans and bytes are converted from texts.
 const MADE_UP_TEXTS: [&str; 12] = [
@@ -34,6 +34,12 @@ pub(crate) fn respelled(rewrite: RewriteKeyFn, prefix: &[u8]) -> Option<DatedKey
 /// Some key of the type, as the type writes it. `None` if it refuses all made-up parts.
 pub(super) fn made_up_key(rewrite: RewriteKeyFn) -> Option<Vec<u8>> {
     completed(rewrite, &[]).map(|(key, _)| key.bytes)
+}
+
+/// The number of parts in each value of a type. A type that refuses all made-up parts checks a text, which is one.
+pub(crate) fn part_count(rewrite: RewriteKeyFn) -> usize {
+    let key = std::panic::catch_unwind(|| made_up_key(rewrite)).ok().flatten();
+    key.map_or(1, |key| parts_of(&key).count())
 }
 
 fn respell(rewrite: RewriteKeyFn, prefix: &[u8]) -> Option<DatedKey> {

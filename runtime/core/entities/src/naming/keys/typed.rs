@@ -19,12 +19,27 @@ pub trait KeyTuple {
     type Rest;
 }
 
+/// A key that is an integer, or ends with one. You can implement it for your own type around an integer, such as `Cents(u64)`.
+#[diagnostic::on_unimplemented(
+    message = "a sum needs a key that ends with an integer, not `{Self}`",
+    note = "a sum of floats depends on their order, so store the amount as an integer, such as cents"
+)]
+pub trait KeySum {}
+
+macro_rules! integers {
+    ($($integer:ty),+) => {$(impl KeySum for $integer {})+};
+}
+
+integers!(u8, u16, u32, u64, usize, i8, i16, i32, i64, isize);
+
 macro_rules! tuples {
     ($($($element:ident)+ => $rest:ty;)+) => {$(
         impl<A, $($element),+> KeyTuple for (A, $($element),+) {
             type First = A;
             type Rest = $rest;
         }
+
+        impl<A, $($element),+> KeySum for (A, $($element),+) where $rest: KeySum {}
     )+};
 }
 

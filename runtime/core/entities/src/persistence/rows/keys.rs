@@ -93,7 +93,7 @@ impl RowSpan {
     }
 
     /// The part up to where `other` ends in this order.
-    pub(super) fn through(self, other: &Self, order: RowOrder) -> Self {
+    pub(crate) fn through(self, other: &Self, order: RowOrder) -> Self {
         match order {
             RowOrder::Ascending => Self { start: self.start, end: self.end.min(other.end.clone()) },
             RowOrder::Descending => Self { start: self.start.max(other.start.clone()), end: self.end },

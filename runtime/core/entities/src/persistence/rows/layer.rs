@@ -86,7 +86,7 @@ impl RowLayer {
         self.bytes == 0
     }
 
-    pub(super) fn rows<'a>(
+    pub(crate) fn rows<'a>(
         &'a self,
         span: &'a RowSpan,
     ) -> impl DoubleEndedIterator<Item = (&'a Bytes, &'a Bytes)> {
@@ -142,6 +142,12 @@ impl RowLayer {
     /// The other tombstones.
     pub(super) fn removed_spans(&self) -> impl Iterator<Item = RowSpan> {
         self.tombstones.iter().filter(|(start, end)| !is_one_key(start, end)).map(span_of)
+    }
+
+    /// The spans that it puts or removes, and that begin within this one.
+    pub(crate) fn changed_spans<'a>(&'a self, within: &'a RowSpan) -> impl Iterator<Item = RowSpan> + 'a {
+        let removed = self.tombstones.range(&within.start, &within.end).map(span_of);
+        self.rows(within).map(|(key, _)| RowSpan::of_key(key)).chain(removed)
     }
 
     fn tombstone_at(&self, key: &Bytes) -> Option<(&Bytes, &Bytes)> {
