@@ -53,6 +53,30 @@ class Cluster:
 
         self.box.until(path, is_done)
 
+    def settle(self) -> None:
+        """Waits until the snapshots leave the processor alone."""
+        def is_quiet() -> bool:
+            before = self.processor_seconds()
+            time.sleep(1)
+            return self.processor_seconds() - before < 0.3
+
+        self.box.until("idle nodes", is_quiet)
+
+    def processor_seconds(self) -> float:
+        return sum(processor_seconds(Server(self.ports[0], self.box.processes[self.name])))
+
+    def memory_bytes(self) -> float:
+        """The mean of the nodes, without the page cache."""
+        return sum(process_figure(pid, "status", "RssAnon") for pid in self.nodes()) * 1024 / 3
+
+    def disk_bytes(self) -> float:
+        total = 0
+        for folder, _, names in os.walk(self.box.folder / "cluster"):
+            for name in names:
+                with suppress(FileNotFoundError):
+                    total += Path(folder, name).stat().st_blocks * 512
+        return total / 3
+
 
 class Shop(Cluster):
     def __init__(self, box: Sandbox, port: int, items: int, users: int) -> None:
@@ -66,32 +90,8 @@ class Shop(Cluster):
         self.post(f"/orders/batch_init/{count}/{self.items}/{self.users}/1")
         self.unpaid = collections.deque(range(count))
 
-    def settle(self) -> None:
-        """Waits until the snapshots leave the processor alone."""
-        def is_quiet() -> bool:
-            before = self.processor_seconds()
-            time.sleep(1)
-            return self.processor_seconds() - before < 0.3
-
-        self.box.until("idle nodes", is_quiet)
-
     def clients(self, connections: int, nodes: int = 1) -> closing[Clients]:
         return closing(Clients(self.ports[:nodes], self.unpaid, connections))
-
-    def processor_seconds(self) -> float:
-        return sum(processor_seconds(Server(self.ports[0], self.box.processes["shop"])))
-
-    def memory_bytes(self) -> float:
-        """The mean of the nodes, without the page cache."""
-        return sum(process_figure(pid, "status", "RssAnon") for pid in self.nodes()) * 1024 / 3
-
-    def disk_bytes(self) -> float:
-        total = 0
-        for folder, _, names in os.walk(self.box.folder / "cluster"):
-            for name in names:
-                with suppress(FileNotFoundError):
-                    total += Path(folder, name).stat().st_blocks * 512
-        return total / 3
 
     def taken(self, path: str, count: int, field: str) -> int:
         def left(number: int) -> int:

@@ -264,6 +264,12 @@ pub(crate) const CRATES: &[CrateRules] = &[
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
+        package: "synod-costs",
+        layer: 15,
+        internal: &["synod-app"],
+        external: External::Except(OF_LOWER_LAYERS),
+    },
+    CrateRules {
         package: "guest",
         layer: 15,
         internal: &["synod-app"],
