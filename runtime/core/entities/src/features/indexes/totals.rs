@@ -1,5 +1,6 @@
 //! Counts and adds up the entries of one shard, by group. It reads one frozen view, so the totals are a snapshot.
 
+use std::io;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
@@ -10,7 +11,7 @@ use crate::naming::keys::parts::{integer_in, parts_of};
 use crate::persistence::journal::Journal;
 use crate::persistence::pages::Pages;
 use crate::persistence::rows::keys::{RowOrder, RowSpan};
-use crate::persistence::rows::scan::{RowScan, RowView, ScannedRows};
+use crate::persistence::rows::scan::{RowScan, RowView};
 
 /// A total of up to so many entries is read under the shard's lock, and needs no frozen view.
 const CACHED_ROWS_MAX: usize = 512;
@@ -41,41 +42,43 @@ impl TotalsScan {
         journal: &mut Journal,
     ) -> Result<Result<Vec<GroupTotal>, IndexError>, Box<FrozenTotals>> {
         let mut cached = self.clone();
-        while let Some(scan) = cached.next_scan(CACHED_ROWS_MAX) {
+        for span in self.spans.iter().rev() {
+            let scan = RowScan { order: self.order, rows_max: CACHED_ROWS_MAX, ..RowScan::all(span.clone()) };
             let Some(scanned) = journal.rows().scan(&scan).ok().filter(|it| !it.is_full) else {
                 return Err(Box::new(FrozenTotals(self, journal.row_view().clone())));
             };
-            if let Err(error) = cached.add(scanned) {
-                return Ok(Err(error));
+            if let Some(end) =
+                scanned.rows.iter().try_for_each(|(row, _)| cached.add_entry(row)).break_value()
+            {
+                return Ok(end.map(|()| cached.groups));
             }
         }
         Ok(Ok(cached.groups))
     }
 
-    fn next_scan(&self, rows_max: usize) -> Option<RowScan> {
-        Some(RowScan { order: self.order, rows_max, ..RowScan::all(self.spans.last()?.clone()) })
-    }
-
-    /// Takes the result of the next scan.
-    fn add(&mut self, ScannedRows { rows, is_full }: ScannedRows) -> Result<(), IndexError> {
-        let span = self.spans.pop().expect("a scan has a span");
-        self.spans.extend(rows.last().filter(|_| is_full).map(|(last, _)| span.after(last, self.order)));
-        for (row, _) in &rows {
-            if self.add_entry(row)?.is_break() {
-                self.spans.clear();
-                break;
+    /// Adds the next entries.
+    fn step(&mut self, view: &RowView) -> io::Result<Result<(), IndexError>> {
+        let Some(span) = self.spans.pop() else { return Ok(Ok(())) };
+        let (order, mut count, mut result) = (self.order, 0, Ok(()));
+        view.visit_keys(&span, order, &mut |row| {
+            count += 1;
+            match self.add_entry(row) {
+                ControlFlow::Continue(()) if count < STEP_ROWS_MAX => return ControlFlow::Continue(()),
+                ControlFlow::Continue(()) => self.spans.push(span.clone().after(row, order)),
+                ControlFlow::Break(end) => (self.spans, result) = (Vec::new(), end),
             }
-        }
-        Ok(())
+            ControlFlow::Break(())
+        })?;
+        Ok(result)
     }
 
-    /// Breaks at the first entry beyond the last wanted group.
-    fn add_entry(&mut self, row: &[u8]) -> Result<ControlFlow<()>, IndexError> {
+    /// Breaks at the first entry beyond the last wanted group, and at one that cannot be added.
+    fn add_entry(&mut self, row: &[u8]) -> ControlFlow<Result<(), IndexError>> {
         let rest = &row[self.prefix_bytes..];
         let key = &rest[..parts_of(rest).take(self.grouping.parts as usize).map(<[u8]>::len).sum()];
-        if self.groups.last().is_none_or(|group| group.key != key) {
+        if self.groups.last().is_none_or(|group| self.grouping.parts > 0 && group.key != key) {
             if self.groups.len() == self.groups_max {
-                return Ok(ControlFlow::Break(()));
+                return ControlFlow::Break(Ok(()));
             }
             self.groups.push(GroupTotal { key: Bytes::copy_from_slice(key), count: 0, sum: 0 });
         }
@@ -83,10 +86,12 @@ impl TotalsScan {
         group.count += 1;
         if self.grouping.has_sum {
             let amount = parts_of(&row[self.key_start..]).last().and_then(integer_in);
-            group.sum =
-                amount.and_then(|it| group.sum.checked_add(it)).ok_or_else(|| IndexError::invalid(NO_SUM))?;
+            let Some(sum) = amount.and_then(|it| group.sum.checked_add(it)) else {
+                return ControlFlow::Break(Err(IndexError::invalid(NO_SUM)));
+            };
+            group.sum = sum;
         }
-        Ok(ControlFlow::Continue(()))
+        ControlFlow::Continue(())
     }
 }
 
@@ -96,8 +101,8 @@ impl FrozenTotals {
         mut self: Box<Self>,
         pages: &Pages,
     ) -> Option<Result<Vec<GroupTotal>, IndexError>> {
-        while let Some(scan) = self.0.next_scan(STEP_ROWS_MAX) {
-            let step = move || self.1.read(&[], &scan).map(|scanned| self.0.add(scanned).map(|()| self));
+        while !self.0.spans.is_empty() {
+            let step = move || self.0.step(&self.1).map(|result| result.map(|()| self));
             self = match pages.on_reader(step).await?.ok()? {
                 Ok(rest) => rest,
                 Err(error) => return Some(Err(error)),

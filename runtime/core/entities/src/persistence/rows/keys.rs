@@ -1,5 +1,7 @@
 //! The key spaces of rows, and ranges of keys.
 
+use std::cmp::Ordering;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -122,6 +124,14 @@ impl RowOrder {
         match self {
             Self::Ascending => Self::Descending,
             Self::Descending => Self::Ascending,
+        }
+    }
+
+    /// `Less` if a scan reaches `one` first.
+    pub(super) fn compare(self, one: &[u8], other: &[u8]) -> Ordering {
+        match self {
+            Self::Ascending => one.cmp(other),
+            Self::Descending => other.cmp(one),
         }
     }
 

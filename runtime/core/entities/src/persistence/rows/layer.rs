@@ -150,6 +150,14 @@ impl RowLayer {
         self.rows(within).map(|(key, _)| RowSpan::of_key(key)).chain(removed)
     }
 
+    /// The tombstone at this key, or the next one in this order.
+    pub(super) fn next_tombstone(&self, key: &Bytes, order: RowOrder) -> Option<(&Bytes, &Bytes)> {
+        match order {
+            RowOrder::Ascending => self.tombstone_at(key).or_else(|| self.tombstones.starting_at(key).next()),
+            RowOrder::Descending => self.tombstones.last_up_to(key),
+        }
+    }
+
     fn tombstone_at(&self, key: &Bytes) -> Option<(&Bytes, &Bytes)> {
         self.tombstones.last_up_to(key).filter(|(_, end)| key < *end)
     }

@@ -7,6 +7,7 @@ mod disk_use;
 pub(crate) mod file;
 pub(crate) mod keys;
 pub(crate) mod layer;
+mod layer_walk;
 pub(crate) mod runs;
 pub(crate) mod scan;
 pub(crate) mod table;

@@ -12,6 +12,7 @@ use crate::persistence::rows::block::{RowBlock, SortedRow};
 use crate::persistence::rows::file::RowFile;
 use crate::persistence::rows::keys::{RowOrder, RowSpan, is_one_key};
 use crate::persistence::rows::layer::RowLayer;
+use crate::persistence::rows::layer_walk::LayerWalk;
 
 /// The runs that have rows, the newest first. A flush or a merge makes a new value.
 pub(crate) struct RowRuns(pub(super) Vec<RowRun>);
@@ -208,6 +209,7 @@ impl RunWalk<'_> {
         source: &mut dyn BlockSource,
     ) -> ControlFlow<(), bool> {
         let (runs, is_ascending, mut has_rows) = (self.runs, self.order == RowOrder::Ascending, false);
+        let mut committed = LayerWalk::new(self.committed, window, self.order);
         let mut heads = Vec::from_iter(open.iter().map(|(depth, _, block)| (*depth, block.rows_in(window))));
         loop {
             let mut first = None::<(usize, &SortedRow)>;
@@ -225,7 +227,7 @@ impl RunWalk<'_> {
                 }
             }
             let is_cleared = runs[..depth].iter().any(|newer| newer.file.cleared.hides(key));
-            if is_cleared || self.committed.iter().any(|layer| layer.hides(key)) {
+            if is_cleared || committed.hides(key) {
                 continue;
             }
             let may_replace = |(newer, number, span): &SkippedBlock| {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::persistence::rows::block::SortedRow;
 use crate::persistence::rows::keys::{RowOrder, RowSpan};
 use crate::persistence::rows::layer::RowLayer;
+use crate::persistence::rows::layer_walk::LayerWalk;
 use crate::persistence::rows::runs::{BlockSource, ReadableBlocks, RowRun, RowRuns, RunWalk, UncachedBlocks};
 
 /// A scan ends with the row that reaches a limit.
@@ -60,15 +61,12 @@ impl RowScan {
 
     /// Scans layers without a file, the newest first.
     pub(crate) fn in_layers(&self, layers: &[&RowLayer]) -> ScannedRows {
-        let mut found = ScannedRows::default();
-        for (depth, layer) in layers.iter().enumerate() {
-            let (span, mut run) = (self.open_span(&found), ScanRun::default());
-            if let Some(newer) = touching(&layers[..depth], &span) {
-                run.extend(self, &mut self.order.arrange(layer.rows(&span)), &newer);
-                found = self.merged(found, run.found);
-            }
-        }
-        found
+        let (mut rows, mut run) = (LayerWalk::new(layers, &self.span, self.order), ScanRun::default());
+        let _ = rows.try_for_each(|(key, value)| {
+            run.push(self, (key.clone(), value.clone()));
+            run.flow()
+        });
+        run.found
     }
 
     /// The result of a scan of one key.
@@ -122,7 +120,31 @@ impl RowView {
         self.scan_from(newer, scan, &mut UncachedBlocks)
     }
 
-    /// The same without damaged blocks. `on_loss` gets the keys among which rows are left out.
+    /// Visits the keys of a span without copying them, until `visit` breaks. Blocks if there are runs.
+    pub(crate) fn visit_keys(
+        &self,
+        span: &RowSpan,
+        order: RowOrder,
+        visit: &mut dyn FnMut(&Bytes) -> ControlFlow<()>,
+    ) -> io::Result<()> {
+        let own = [&*self.pinned, &*self.active, &*self.merging];
+        let mut in_memory = LayerWalk::new(&own, span, order).map(|(key, _)| key).peekable();
+        let mut flow = ControlFlow::Continue(());
+        let mut visit_stored = |stored: &Bytes, value: Option<Bytes>| {
+            let earlier = std::iter::from_fn(|| in_memory.next_if(|key| order.compare(key, stored).is_lt()));
+            flow = earlier.chain(value.map(|_| stored)).try_for_each(&mut *visit);
+            flow
+        };
+        let committed = &[own[0], own[1], own[2], &*self.gaps];
+        RunWalk { runs: self.runs(), order, committed, staged: &[], visit: &mut visit_stored }
+            .run(span.clone(), &mut UncachedBlocks)?;
+        if flow.is_continue() {
+            let _ = in_memory.try_for_each(visit);
+        }
+        Ok(())
+    }
+
+    /// The same as [`RowView::read`] without damaged blocks. `on_loss` gets the keys among which rows are left out.
     pub(crate) fn read_readable(
         &self,
         scan: &RowScan,
@@ -210,20 +232,6 @@ impl RowView {
 }
 
 impl ScanRun {
-    fn extend(
-        &mut self,
-        scan: &RowScan,
-        rows: &mut dyn Iterator<Item = (&Bytes, &Bytes)>,
-        newer: &[&RowLayer],
-    ) {
-        for (key, value) in rows.filter(|(key, _)| !newer.iter().any(|layer| layer.hides(key))) {
-            self.push(scan, (key.clone(), value.clone()));
-            if self.found.is_full {
-                break;
-            }
-        }
-    }
-
     const fn flow(&self) -> ControlFlow<()> {
         if self.found.is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }

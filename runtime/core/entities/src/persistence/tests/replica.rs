@@ -335,6 +335,12 @@ impl Replica {
             expected.reverse();
         }
         expected.truncate(scan.rows_max);
+        let (view, mut keys) = (self.with(|journal| journal.row_view().clone()), Vec::new());
+        let visited = view.visit_keys(&scan.span, scan.order, &mut |key| {
+            keys.push(key.clone());
+            if keys.len() < scan.rows_max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+        assert!(visited.is_ok() && keys.iter().eq(expected.iter().map(|(key, _)| key)), "keys of {scan:?}");
         if let Err(unread) = self.with(|journal| journal.rows().scan(scan)) {
             let (found, mut blocks) = unread.read(&[]).unwrap();
             assert!(found.rows == expected, "{scan:?} at {}", self.model.last());
