@@ -62,6 +62,10 @@ fn pages_between_cursors_have_no_gap_and_no_overlap() {
             (descending.clone().until(high.clone()), vec![40, 35, 30], false),
             (descending.after(high).until(low), vec![25, 20], false),
         ] {
+            if !has_next {
+                let (total, sum) = (query.clone().sum().await.unwrap(), expected.iter().sum::<i64>());
+                assert_eq!((total.entries, total.sum), (expected.len() as u64, sum.into()));
+            }
             let page = query.await.unwrap();
             assert_eq!(
                 (page.entries.iter().map(|it| it.key).collect(), page.next.is_some()),
@@ -102,6 +106,8 @@ fn totals_are_exact_in_one_shard_and_in_several() {
                     expected.map(|it| (it, 3_000))
                 );
             }
+            let cursor = red.clone().prefix(1).limit(100).await.unwrap().next;
+            assert_eq!(red.clone().prefix(1).after(cursor).sum().await.unwrap().entries, 2_900);
             assert!(is_invalid(red.equal((1, 1)).counts().await, "no part of the key is left"));
 
             let first = tickets.index(TicketByDay).limit(2).sums().await.unwrap();

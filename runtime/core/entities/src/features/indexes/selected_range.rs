@@ -79,7 +79,8 @@ impl SelectedRange {
 
     /// The cursor of a group stands for the end of all its entries. No part begins with the last byte.
     fn position_of(&self, cursor: &[u8], selection: &IndexSelection) -> Vec<u8> {
-        let Some((group, _)) = split_key(cursor).filter(|_| selection.grouping.is_some()) else {
+        let has_groups = selection.grouping.is_some_and(|it| it.parts > 0);
+        let Some((group, _)) = split_key(cursor).filter(|_| has_groups) else {
             return cursor.to_vec();
         };
         let end: &[u8] = if self.order == RowOrder::Ascending { &[u8::MAX] } else { &[] };

@@ -14,6 +14,7 @@ use crate::features::indexes::raw_query::RawIndexQuery;
 use crate::features::jobs::progress::{JobProgress, JobState};
 use crate::features::jobs::stored_job::{CancelJob, JobPlan, ReadJob, StartJob, kind_of_jobs};
 use crate::messages::index_error::IndexError;
+use crate::messages::indexes::IndexSelection;
 use crate::model::entity::stored;
 use crate::model::repetition::fingerprint::fingerprint;
 use crate::model::typed::{EntitiesOf, EntityKind};
@@ -47,7 +48,7 @@ pub enum JobError {
     /// No job of the kind has this name.
     #[error("no job with this name was started")]
     NotFound,
-    /// The job's host has no jobs for the kind. Nothing changed.
+    /// The job's host has no jobs for the kind, or the range needs `synod upgrade finish`. Nothing changed.
     #[error("a host has no jobs for this kind: add Kinds::with_jobs, and finish the rollout or upgrade")]
     Unsupported,
     /// The job's shard did not answer.
@@ -103,6 +104,9 @@ impl<K: EntityKind> EntityJob<K> {
             && self.ask(ReadJob).await?.is_none()
         {
             return Err(JobError::Index(refusal));
+        }
+        if start.plan.range.as_ref().is_some_and(needs_level_5) && !self.entities.system.may_write_level_5() {
+            return Err(JobError::Unsupported);
         }
         self.ask(start).await?.ok_or(JobError::Conflict)
     }
@@ -173,6 +177,11 @@ impl<K: EntityKind> EntityJob<K> {
     }
 }
 
+/// A host of release 0.4.0 would store the range without these conditions, and visit too much.
+fn needs_level_5(range: &IndexSelection) -> bool {
+    range.within.is_some() || range.until.is_some()
+}
+
 fn checked_start(plan: JobPlan) -> Result<StartJob, JobError> {
     let rules = [
         (plan.per_second > 0, "its rate has to be 1 or more"),
@@ -185,6 +194,9 @@ fn checked_start(plan: JobPlan) -> Result<StartJob, JobError> {
     // The hash is stored, so its input never changes.
     let range =
         plan.range.as_ref().map(|it| (&it.index, &it.prefix, &it.starts_with, &it.start, &it.end, &it.after));
-    let hash = stable_hash(&encode_body(&(plan.message, fingerprint(&plan.body), range)));
+    let mut hash = stable_hash(&encode_body(&(plan.message, fingerprint(&plan.body), range)));
+    if let Some(range) = plan.range.as_ref().filter(|it| needs_level_5(it)) {
+        hash = stable_hash(&encode_body(&(hash, &range.within, &range.until)));
+    }
     Ok(StartJob { plan, fingerprint: hash })
 }

@@ -339,6 +339,10 @@ impl Execution {
         {
             task.scope.steps.borrow_mut().by_name.get_mut(name)?.is_first_attempt |= !trail.has_effect;
             let is_inserted = task.replay.is_inserting(&self.history);
+            // The call waits only for the note, so the count must not come in a later round.
+            if matches!(decision, StepDecision::Begin(StepStart::Call)) {
+                self.count_use();
+            }
             self.note(name.to_owned(), StepChange::Begun { has_effect, is_inserted });
         }
         Some(())
