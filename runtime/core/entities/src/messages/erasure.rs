@@ -1,12 +1,8 @@
-//! The messages by which a member erases entities, lists erasures and purges disks, and that of an expiry. Clients cannot send them.
+//! The messages by which a member erases entities, lists erasures and purges disks. Clients cannot send them.
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
-use synod_actors::actor::number_of;
 use synod_macros::Wire;
-
-/// The number of the reminder by which an entity expires. Its body is the date in milliseconds since 1970.
-pub(crate) const ENTITY_EXPIRY: u32 = number_of("synod.entities.ExpireEntity");
 
 /// The last erasure of an entity. Keep it outside the cluster, to apply it again after a restore.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]

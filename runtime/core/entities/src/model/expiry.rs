@@ -2,13 +2,15 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use synod_actors::actor::number_of;
 use synod_wire::encode_body;
 
-use crate::messages::erasure::ENTITY_EXPIRY;
 use crate::model::entity::{Entity, Live, millis};
 use crate::persistence::change::EntityAction;
 use crate::persistence::outbox::OutboxMessage;
 
+/// The number of the reminder by which an entity expires. Its body is the date in milliseconds since 1970.
+pub(crate) const ENTITY_EXPIRY: u32 = number_of("synod.entities.ExpireEntity");
 /// The name of the reminder.
 const EXPIRY: &str = "#expiry";
 

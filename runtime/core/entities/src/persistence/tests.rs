@@ -110,11 +110,15 @@ fn follow_model(seed: u64, steps: u32) -> u32 {
             32..36 => replica.check_record(&entity),
             36..39 => replica.check_record(&SideRecord::Answer.name(&entity, "0")),
             39..43 => replica.check_rows(&RowScan::of_key(&key(&entity, rng.below(20) as u8))),
-            _ => replica.check_rows(&RowScan {
-                order: if rng.chance(0.5) { RowOrder::Ascending } else { RowOrder::Descending },
-                rows_max: rng.between(1, 9) as usize,
-                ..RowScan::all(RowSpan { start: key(&entity, number / 2), end: key(&entity, number + 9) })
-            }),
+            _ => {
+                let scan = RowScan {
+                    order: if rng.chance(0.5) { RowOrder::Ascending } else { RowOrder::Descending },
+                    rows_max: rng.between(1, 9) as usize,
+                    ..RowScan::all(RowSpan { start: key(&entity, number / 2), end: key(&entity, number + 9) })
+                };
+                replica.check_keys(&scan);
+                replica.check_rows(&scan);
+            }
         }
     }
     replica.check();

@@ -10,11 +10,11 @@ use synod_storage::BackupFault;
 use synod_wire::{WireId, check_names, decode};
 
 use crate::features::workflows::dry_run::dry_run;
-use crate::messages::erasure::ENTITY_EXPIRY;
 use crate::messages::history::HISTORY_EXPIRY;
 use crate::messages::transactions::{DECIDE, PREPARE, PREPARE_LAST, TRANSACT_STEP};
 use crate::messages::unique_values::CHANGE_CLAIM;
 use crate::messages::workflows::{StepAsk, WITHDRAWN, WorkflowOperation, WorkflowRequest};
+use crate::model::expiry::ENTITY_EXPIRY;
 use crate::model::kinds::registry::Kinds;
 use crate::model::kinds::unique_definition::UniqueDefinition;
 use crate::model::stored_schema::declared::DeclaredKind;

@@ -327,20 +327,30 @@ impl Replica {
         assert!(read.as_ref().map(EntityRecord::bytes) == expected, "{name} at {}", self.model.last());
     }
 
-    /// After one read, the cache has to suffice.
-    pub(super) fn check_rows(&self, scan: &RowScan) {
+    fn expected_rows(&self, scan: &RowScan) -> Vec<(Bytes, Bytes)> {
         let in_span = self.model.rows.range(scan.span.start.clone()..scan.span.end.clone());
         let mut expected = Vec::from_iter(in_span.map(|(key, value)| (key.clone(), value.clone())));
         if scan.order == RowOrder::Descending {
             expected.reverse();
         }
         expected.truncate(scan.rows_max);
+        expected
+    }
+
+    /// Reads past the cache, as a total does.
+    pub(super) fn check_keys(&self, scan: &RowScan) {
         let (view, mut keys) = (self.with(|journal| journal.row_view().clone()), Vec::new());
         let visited = view.visit_keys(&scan.span, scan.order, &mut |key| {
             keys.push(key.clone());
             if keys.len() < scan.rows_max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });
-        assert!(visited.is_ok() && keys.iter().eq(expected.iter().map(|(key, _)| key)), "keys of {scan:?}");
+        let expected = self.expected_rows(scan).into_iter().map(|(key, _)| key);
+        assert!(visited.is_ok() && expected.eq(keys), "keys of {scan:?} at {}", self.model.last());
+    }
+
+    /// After one read, the cache has to suffice.
+    pub(super) fn check_rows(&self, scan: &RowScan) {
+        let expected = self.expected_rows(scan);
         if let Err(unread) = self.with(|journal| journal.rows().scan(scan)) {
             let (found, mut blocks) = unread.read(&[]).unwrap();
             assert!(found.rows == expected, "{scan:?} at {}", self.model.last());
