@@ -4,9 +4,9 @@ use synod::services::entities::LiveRead;
 use synod_app::prelude::*;
 
 use crate::kinds::{ACCOUNT_ADDRESS, Account, Counter, Ledger, Sheet};
-use crate::load::{DEADLINE, Load, TEXT, WorkResult, count_delivery, id_of};
+use crate::load::{DEADLINE, Deliveries, Load, TEXT, WorkResult, id_of};
 
-pub(crate) async fn run(node: &Node, work: &str, load: Load) -> WorkResult {
+pub(crate) async fn run(node: &Node, work: &str, load: Load, delivered: &Deliveries) -> WorkResult {
     let (counters, sheets, ledgers) =
         (node.entities_of::<Counter>()?, node.entities_of::<Sheet>()?, node.entities_of::<Ledger>()?);
     let own = |number| counters.get(id_of(number));
@@ -55,17 +55,17 @@ pub(crate) async fn run(node: &Node, work: &str, load: Load) -> WorkResult {
         "progress" => load.each(async |it| own(it).report_often(load.size).run("progress").await).await,
         "limited" => load.each(async |it| own(it).call_limited().run("limited").await).await,
         "life" => load.each(async |it| own(it).call_and_expire().run("life").await).await,
-        "watch" => load.each(async |it| count_answers(own(it).value().live()).await).await,
+        "watch" => load.each(async |it| count_answers(own(it).value().live(), delivered.clone()).await).await,
         _ => Err(format!("there is no work {work}").into()),
     }
 }
 
 /// Waits for the first answer, and counts the later ones for as long as the process runs.
-pub(crate) async fn count_answers<T: 'static>(mut read: LiveRead<T>) -> WorkResult {
+pub(crate) async fn count_answers<T: 'static>(mut read: LiveRead<T>, delivered: Deliveries) -> WorkResult {
     read.next().await.ok_or("the read has ended")??;
     synod::actix::spawn(async move {
         while let Some(Ok(_)) = read.next().await {
-            count_delivery();
+            delivered.add();
         }
     });
     Ok(())

@@ -7,7 +7,7 @@ use synod::services::entities::{Collection, RowPage};
 use synod::services::limits::Limit;
 use synod_app::prelude::*;
 
-use crate::load::{TEXT, count_delivery};
+use crate::load::{Deliveries, TEXT};
 
 const ROWS: Collection<u64, String> = Collection::new("rows");
 /// No call of the benchmark waits for it.
@@ -43,7 +43,7 @@ impl Counter {
     }
 
     pub(crate) fn receive(counter: &mut Live<Self>) {
-        count_delivery();
+        counter.settings::<Deliveries>().add();
         counter.persist(1);
     }
 

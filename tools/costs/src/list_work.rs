@@ -9,13 +9,13 @@ use synod_app::prelude::*;
 
 use crate::entity_work::count_answers;
 use crate::kinds::{Order, OrderByCustomer};
-use crate::load::{DEADLINE, Load, WorkResult, id_of};
+use crate::load::{DEADLINE, Deliveries, Load, WorkResult, id_of};
 
 /// The imported orders have this many for each customer.
 const ORDERS_PER_CUSTOMER: u64 = 100;
 
 /// Gives the figure that the work has measured itself, or zero.
-pub(crate) async fn run(node: &Node, work: &str, load: Load) -> WorkResult<f64> {
+pub(crate) async fn run(node: &Node, work: &str, load: Load, delivered: &Deliveries) -> WorkResult<f64> {
     let orders = node.entities_of::<Order>()?;
     let all = || orders.index(OrderByCustomer).deadline(DEADLINE);
     let page = |number| all().prefix(customer(load.pick(number) / ORDERS_PER_CUSTOMER)).limit(50);
@@ -36,7 +36,10 @@ pub(crate) async fn run(node: &Node, work: &str, load: Load) -> WorkResult<f64> 
             .await?
         }
         "watch" => {
-            load.each(async |it| count_answers(all().prefix(customer(it)).limit(20).live()).await).await?
+            load.each(async |it| {
+                count_answers(all().prefix(customer(it)).limit(20).live(), delivered.clone()).await
+            })
+            .await?
         }
         "job" => {
             let job = orders.job("visit").per_second(1_000_000);

@@ -1,6 +1,7 @@
 //! The size of one piece of work, and the loop that runs it.
 
 use std::error::Error;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 pub(crate) const TEXT: &str = "a text of about forty bytes, like a post";
 
 /// Counts what has arrived in this process without a caller: sends, reminders, messages and answers of live reads.
-pub(crate) static DELIVERED: AtomicU64 = AtomicU64::new(0);
+#[derive(Clone, Default)]
+pub(crate) struct Deliveries(Arc<AtomicU64>);
 
 pub(crate) type WorkResult<T = ()> = Result<T, Box<dyn Error>>;
 
@@ -26,6 +28,16 @@ pub(crate) struct Load {
     pub(crate) size: u64,
     /// Maximum number of calls under way.
     pub(crate) window: usize,
+}
+
+impl Deliveries {
+    pub(crate) fn add(&self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn count(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
 }
 
 impl Load {
@@ -55,10 +67,6 @@ impl Load {
 /// An id as a program would make it up: 16 digits without an order.
 pub(crate) fn id_of(number: u64) -> String {
     format!("{:016x}", mixed(number))
-}
-
-pub(crate) fn count_delivery() {
-    DELIVERED.fetch_add(1, Ordering::Relaxed);
 }
 
 /// The last step of SplitMix64, which gives each number another one.

@@ -6,9 +6,9 @@ use futures_util::TryStreamExt;
 use synod_app::prelude::*;
 
 use crate::kinds::{Echo, EchoRef};
-use crate::load::{Load, TEXT, WorkResult, count_delivery, id_of};
+use crate::load::{Deliveries, Load, TEXT, WorkResult, id_of};
 
-pub(crate) async fn run(node: &Node, work: &str, load: Load) -> WorkResult {
+pub(crate) async fn run(node: &Node, work: &str, load: Load, delivered: &Deliveries) -> WorkResult {
     let cache = node.cache::<String, String>("costs", CacheOptions::default())?;
     let (queue, topic) =
         (format!("queue {}", load.size), node.topic::<String>(&format!("topic {}", load.size))?);
@@ -30,10 +30,11 @@ pub(crate) async fn run(node: &Node, work: &str, load: Load) -> WorkResult {
         "receive" => {
             let mut receiver =
                 node.reliable_receiver::<String>(&queue, ReceiverOptions::one_at_a_time()).await?;
+            let delivered = delivered.clone();
             synod::actix::spawn(async move {
-                while let Ok(delivered) = receiver.next().await {
-                    count_delivery();
-                    delivered.confirm();
+                while let Ok(message) = receiver.next().await {
+                    delivered.add();
+                    message.confirm();
                 }
             });
             Ok(())
@@ -46,9 +47,10 @@ pub(crate) async fn run(node: &Node, work: &str, load: Load) -> WorkResult {
             let listen = async |_| {
                 let mut listener = topic.listen(NonZeroUsize::try_from(1_024)?);
                 listener.ready().await;
+                let delivered = delivered.clone();
                 synod::actix::spawn(async move {
                     while listener.next_ignoring_missed().await.is_some() {
-                        count_delivery();
+                        delivered.add();
                     }
                 });
                 WorkResult::Ok(())
