@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use futures_util::TryStreamExt;
+use futures_util::future::join_all;
 use synod::prelude::*;
 use synod::services::entities::{IndexError, IndexPage, LiveRead, LiveReadError};
 use tokio::time::{sleep, timeout};
@@ -136,5 +138,39 @@ fn a_list_waits_through_another_version_of_its_index_and_a_bad_one_ends() {
         deploy(kinds::<Ticket>()).await;
         sleep(Duration::from_secs(3)).await;
         assert_eq!((keys(&mut read).await, read.is_live()), (Some((vec![1], false)), true));
+    });
+}
+
+#[test]
+fn a_page_with_large_columns_ends_early_and_grows_again() {
+    with_tickets(1, async |world| {
+        let tickets = tickets(&world);
+        for amount in 0..4 {
+            set(&world, &format!("{amount}:1"), 4, amount).await;
+        }
+        let query = tickets.index(TicketByAmount).columns(&tickets, |it| it.text());
+        let mut read = query.clone().live();
+        let page = read.next().await.unwrap().unwrap();
+        assert_eq!((page.entries.len(), page.next.is_some()), (2, true));
+        let all: Vec<_> = query.stream().map_ok(|it| it.key).try_collect().await.unwrap();
+        assert_eq!(all, [0, 1, 2, 3]);
+        set(&world, "2:1", 1, 2).await;
+        set(&world, "3:1", 1, 3).await;
+        let page = latest(&mut read).await.unwrap();
+        assert_eq!((page.entries.len(), page.next), (4, None));
+    });
+}
+
+#[test]
+fn many_different_lists_take_turns() {
+    with_tickets(1, async |world| {
+        set(&world, "red:1", 0, 1).await;
+        let index = tickets(&world).index(TicketByAmount);
+        index.clone().await.unwrap();
+        let mut reads = Vec::from_iter((1..=300).map(|limit| index.clone().limit(limit).live()));
+        let mut answers = Box::pin(join_all(reads.iter_mut().map(LiveRead::next)));
+        assert!(timeout(Duration::from_millis(1), &mut answers).await.is_err());
+        assert!((1..=32).contains(&asks(&world)), "{}", asks(&world));
+        assert!(answers.await.into_iter().all(|it| it.unwrap().unwrap().entries.len() == 1));
     });
 }

@@ -38,6 +38,11 @@ macro_rules! program {
                 NOTES.get(ticket, ()).unwrap_or_default()
             }
 
+            /// Has 100 kB for each step of its status.
+            pub(crate) fn text(&self) -> String {
+                "x".repeat(100_000 * usize::from(self.status))
+            }
+
             pub(crate) fn remove(ticket: &mut Live<Self>) {
                 ticket.delete();
             }

@@ -17,7 +17,7 @@ use crate::messages::live::{LiveReply, WatchQueue};
 use crate::naming::keys::parts::split_key;
 use crate::naming::placement_key::shard_of;
 
-/// So many messages are under way at a time. The size of the columns is checked between two such batches.
+/// So many messages are under way at a time.
 const ASKS_MAX: usize = 64;
 
 enum ColumnAnswer {
@@ -28,12 +28,14 @@ enum ColumnAnswer {
 }
 
 /// `answered` has the columns that came with the page. Entries without an answer leave the page.
+///
+/// If the answers are too large for one page, it ends early, and this gives the last entry that it covers.
 pub(super) async fn add_columns(
     fan_out: &FanOut<'_>,
     message: &ColumnMessage,
     mut answered: Vec<(Bytes, Option<Bytes>)>,
     page: &mut QueryResult,
-) -> Result<(), IndexError> {
+) -> Result<Option<Bytes>, IndexError> {
     let entries = std::mem::take(&mut page.entries);
     let id_of = |entry| str::from_utf8(split_key(entry)?.1).ok();
     let ids: Vec<&str> =
@@ -46,26 +48,32 @@ pub(super) async fn add_columns(
     let known =
         answered.iter().map(|(id, it)| (&id[..], it.clone().map_or(ColumnAnswer::Gone, ColumnAnswer::Value)));
     let mut answers = HashMap::<&[u8], ColumnAnswer>::from_iter(known);
-    let missing = BTreeSet::from_iter(ids.iter().copied().filter(|id| !answers.contains_key(id.as_bytes())));
-    for batch in Vec::from_iter(missing).chunks(ASKS_MAX) {
-        check_size(answers.values().map(ColumnAnswer::bytes).sum())?;
-        let asked = join_all(batch.iter().map(|id| ask_entity(fan_out, message, id))).await;
-        for (id, answer) in batch.iter().zip(asked) {
-            answers.insert(id.as_bytes(), answer?);
+    let (mut bytes, mut last) = (0, None);
+    for (at, id) in ids.iter().enumerate() {
+        if !answers.contains_key(id.as_bytes()) {
+            let missing = ids[at..].iter().copied().filter(|id| !answers.contains_key(id.as_bytes()));
+            let batch = BTreeSet::from_iter(missing.take(ASKS_MAX));
+            let asked = join_all(batch.iter().map(|id| ask_entity(fan_out, message, id))).await;
+            for (id, answer) in batch.iter().zip(asked) {
+                answers.insert(id.as_bytes(), answer?);
+            }
         }
-    }
-    for (entry, id) in entries.iter().zip(ids) {
         match &answers[id.as_bytes()] {
+            ColumnAnswer::Value(answer) if bytes > 0 && bytes + answer.len() > COLUMNS_BYTES_MAX => {
+                last = Some(entries[at - 1].clone());
+                break;
+            }
             ColumnAnswer::Value(answer) => {
-                page.entries.push(entry.clone());
+                bytes += answer.len();
+                page.entries.push(entries[at].clone());
                 page.answers.push(answer.clone());
             }
             ColumnAnswer::Gone => {}
-            ColumnAnswer::Failed => page.failed.push(id.to_owned()),
+            ColumnAnswer::Failed => page.failed.push((*id).to_owned()),
         }
     }
     page.is_partial |= !page.failed.is_empty();
-    check_size(page.answers.iter().map(Bytes::len).sum())
+    Ok(last)
 }
 
 /// Whether the other entities of a page may still answer.
@@ -101,18 +109,4 @@ async fn ask_entity(
 
 fn shard_of_id(fan_out: &FanOut<'_>, id: &str) -> u32 {
     shard_of([&fan_out.selection.kind, "/", id].concat().as_bytes(), fan_out.pool.placements().shards())
-}
-
-fn check_size(bytes: usize) -> Result<(), IndexError> {
-    let reason = || format!("the columns of a page have at most {COLUMNS_BYTES_MAX} bytes: lower its limit");
-    if bytes <= COLUMNS_BYTES_MAX { Ok(()) } else { Err(IndexError::Invalid(reason())) }
-}
-
-impl ColumnAnswer {
-    const fn bytes(&self) -> usize {
-        match self {
-            Self::Value(answer) => answer.len(),
-            Self::Gone | Self::Failed => 0,
-        }
-    }
 }

@@ -65,10 +65,12 @@ impl QuerySpec {
             until,
         };
         let mut found = fan_out.run(&shards).await?;
-        let answers = std::mem::take(&mut found.columns);
+        let (answers, source) = (std::mem::take(&mut found.columns), found.source);
         let mut result = self.result_of(found, system)?;
-        if let Some(message) = &self.columns {
-            Box::pin(add_columns(&fan_out, message, answers, &mut result)).await?;
+        if let Some(message) = &self.columns
+            && let Some(last) = Box::pin(add_columns(&fan_out, message, answers, &mut result)).await?
+        {
+            result.next = Some(IndexCursor::new(&last, self.written_tag(source, system)));
         }
         match result.failed.first() {
             Some(id) if !self.allows_partial => Err(IndexError::Incomplete { id: Some(id.clone()) }),
@@ -95,9 +97,7 @@ impl QuerySpec {
 
     fn result_of(&self, found: FoundEntries, system: &ActorSystem) -> Result<QueryResult, IndexError> {
         let FoundEntries { mut entries, mut groups, count, source, is_partial, left_out, .. } = found;
-        let own_tag = source.map(|source| self.tag_of(source));
-        // Release 0.4.0 has only the source as its tag, and neither placed indexes nor groups.
-        let old_tag = source.filter(|_| self.selection.within.is_none() && self.selection.grouping.is_none());
+        let (own_tag, old_tag) = (source.map(|source| self.tag_of(source)), self.old_tag(source));
         if self.cursor_tags.iter().any(|tag| tag.is_some() && *tag != own_tag && *tag != old_tag) {
             let reason = "the cursor is from another index or placement key, or from another version of the index: begin at the first page";
             return Err(IndexError::invalid(reason));
@@ -105,8 +105,7 @@ impl QuerySpec {
         if is_partial && !self.allows_partial {
             return Err(IndexError::Incomplete { id: left_out });
         }
-        let (limit, tag) =
-            (self.selection.limit as usize, old_tag.filter(|_| !system.may_write_level_5()).or(own_tag));
+        let (limit, tag) = (self.selection.limit as usize, self.written_tag(source, system));
         let after_entry = (entries.len() > limit).then(|| IndexCursor::new(&entries[limit - 1], tag));
         let after_group =
             (groups.len() > limit).then(|| IndexCursor::new(&entry_of(&groups[limit - 1].key, ""), tag));
@@ -120,6 +119,15 @@ impl QuerySpec {
             is_partial,
             ..QueryResult::default()
         })
+    }
+
+    fn written_tag(&self, source: Option<u64>, system: &ActorSystem) -> Option<u64> {
+        self.old_tag(source).filter(|_| !system.may_write_level_5()).or(source.map(|it| self.tag_of(it)))
+    }
+
+    /// Release 0.4.0 has only the source as its tag, and neither placed indexes nor groups.
+    fn old_tag(&self, source: Option<u64>) -> Option<u64> {
+        source.filter(|_| self.selection.within.is_none() && self.selection.grouping.is_none())
     }
 
     /// Tells the cursors of this query from those of other indexes, versions and placement keys, and from those of groups.

@@ -3,6 +3,7 @@
 use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::select_all;
@@ -31,6 +32,8 @@ const SLOW_AFTER: Duration = Duration::from_secs(5);
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(20);
 /// An ask holds its permit at most so long, because its entity may be locked or its host silent.
 const PERMIT_TIMEOUT: Duration = Duration::from_millis(500);
+/// The same for the turn of a list in its queue.
+const TURN_TIMEOUT: Duration = Duration::from_secs(2);
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1));
 /// How often a list is asked that leaves entities out. No watch fires when the last gap closes.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
@@ -58,7 +61,7 @@ pub(super) async fn keep_current(pools: Arc<Pools>, all: Arc<LiveQuestions>, que
                 set_retrying(true);
                 question.degrade(ReadFreshness::Stale);
                 sleep_until(since + UNREACHABLE_AFTER).await;
-                ownerless(&pools, &question.key, id).await;
+                ownerless(&pools, &all, &question.key, id).await;
                 question.degrade(ReadFreshness::Unreachable);
                 pending().await
             };
@@ -100,11 +103,17 @@ pub(super) async fn keep_current(pools: Arc<Pools>, all: Arc<LiveQuestions>, que
     }
 }
 
-/// A list learns that only from the end of an ask.
-async fn ownerless(pools: &Pools, QuestionKey { entity, list, .. }: &QuestionKey, watch: WatchId) {
-    if list.is_some() {
-        return pending().await;
+/// A list learns that from the end of an ask in its queue.
+async fn ownerless(pools: &Pools, all: &LiveQuestions, key: &QuestionKey, watch: WatchId) {
+    if let Some(spec) = &key.list {
+        let Some(pool) = pools.route(&spec.selection.kind).await else { return };
+        let queue = all.list_queues.of(&pool, &spec.selection);
+        while !queue.is_unavailable.load(Ordering::Relaxed) {
+            sleep(SLOW_AFTER).await;
+        }
+        return;
     }
+    let entity = &key.entity;
     while pools.route(kind_of(entity)).await.is_some_and(|it| !it.live_sender(watch).is_ownerless(entity)) {
         sleep(SLOW_AFTER).await;
     }
@@ -142,13 +151,19 @@ async fn ask(
             AskAttempt::new((!cause.is_passing()).then(|| Err(LiveReadError::of(cause))))
         });
     };
-    let permit = permit_of(question).await;
+    let queue = pools.route(&spec.selection.kind).await.map(|it| all.list_queues.of(&it, &spec.selection));
+    // With the caller's permit first, one caller cannot fill the queue.
+    let (permit, mut turn) = (permit_of(question).await, None);
+    if let Some(queue) = &queue {
+        turn = queue.permits.clone().acquire_owned().await.ok();
+    }
     if question.is_unwanted() {
         return AskAttempt::new(None);
     }
     all.asks.inc();
-    let (attempt, is_unavailable) =
-        holding(permit, Box::pin(ask_list(pools, all, &question.key, spec, watch))).await;
+    let asking = holding(permit, PERMIT_TIMEOUT, Box::pin(ask_list(pools, all, &question.key, spec, watch)));
+    let (attempt, is_unavailable) = holding(turn, TURN_TIMEOUT, asking).await;
+    queue.iter().for_each(|it| it.is_unavailable.store(is_unavailable, Ordering::Relaxed));
     if is_unavailable && since.elapsed() >= UNREACHABLE_AFTER {
         question.degrade(ReadFreshness::Unreachable);
     }
@@ -185,7 +200,7 @@ async fn ask_entity(
     };
     all.asks.inc();
     let reply = pool.ask_live(entity.clone(), &ask, is_foreign, Instant::now() + ASK_TIMEOUT);
-    let error = match holding(permit, reply).await? {
+    let error = match holding(permit, PERMIT_TIMEOUT, reply).await? {
         LiveReply::Answer { encoded, pages, queue: (host, id), era, revisions } => {
             let shard = shard_of(entity.as_bytes(), pool.placements().shards());
             let answer =
@@ -201,9 +216,13 @@ async fn ask_entity(
 }
 
 /// Keeps the permit during the beginning of an ask.
-async fn holding<T>(permit: Option<OwnedSemaphorePermit>, ask: impl Future<Output = T>) -> T {
+async fn holding<T>(
+    permit: Option<OwnedSemaphorePermit>,
+    at_most: Duration,
+    ask: impl Future<Output = T>,
+) -> T {
     let mut ask = pin!(ask);
-    if let Ok(early) = timeout(PERMIT_TIMEOUT, &mut ask).await {
+    if let Ok(early) = timeout(at_most, &mut ask).await {
         return early;
     }
     drop(permit);

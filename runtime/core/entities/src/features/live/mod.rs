@@ -11,6 +11,7 @@ mod asking;
 mod attempt;
 pub(crate) mod error;
 mod list_asks;
+mod list_queues;
 mod lists;
 mod polling;
 pub(crate) mod questions;

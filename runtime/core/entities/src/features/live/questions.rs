@@ -21,6 +21,7 @@ use tokio::sync::{Notify, Semaphore, SetOnce};
 use crate::features::indexes::spec::QuerySpec;
 use crate::features::live::answer::{LiveAnswer, LiveMemory};
 use crate::features::live::error::LiveReadError;
+use crate::features::live::list_queues::ListQueues;
 use crate::features::live::shares::{ClientShares, HEAVY_BYTES, ReaderCharge};
 use crate::features::live::update::ReadFreshness;
 use crate::limits::memory_budget::MemoryBudget;
@@ -46,6 +47,7 @@ pub(crate) struct LiveQuestions {
     pub(super) retrying: Gauge,
     pub(crate) budget: Arc<MemoryBudget>,
     pub(super) shares: ClientShares,
+    pub(super) list_queues: ListQueues,
     pub(super) asks: Counter,
     /// Of the shards that this node hosts.
     pub(crate) watches: Gauge,
@@ -157,6 +159,7 @@ impl LiveQuestions {
                 "Questions of live reads whose entity does not answer",
             ),
             shares: ClientShares::default(),
+            list_queues: ListQueues::default(),
             budget,
             asks: metrics.counter("synod_live_asks", "Messages that live reads have sent to entities"),
             watches: metrics
