@@ -279,16 +279,16 @@ fn a_range_is_visited_once_and_a_tenant_is_erased() {
         over("shred", "acme").start(|it| it.shred()).await.unwrap();
         assert_eq!(over("shred", "other").start(|it| it.shred()).await, Err(JobError::Conflict));
         assert_eq!(finish(&invoices.job("shred")).await, (260, 0, 0));
+        let mut left = world.entities().ids("invoice", None, 100, TIMEOUT).await.unwrap().ids;
+        left.sort();
+        assert_eq!(left, others);
+        assert_eq!(raises(&invoices, &others).await, [0; 5]);
         let others_index = invoices.index(InvoiceByTenant).prefix("other");
         let until =
             async |limit| others_index.clone().until(others_index.clone().limit(limit).await.unwrap().next);
         invoices.job("part").over(until(2).await).start(|it| it.raise()).await.unwrap();
         let longer = invoices.job("part").over(until(3).await).start(|it| it.raise()).await;
         assert_eq!((longer, finish(&invoices.job("part")).await), (Err(JobError::Conflict), (2, 0, 0)));
-        let mut left = world.entities().ids("invoice", None, 100, TIMEOUT).await.unwrap().ids;
-        left.sort();
-        assert_eq!(left, others);
-        assert_eq!(raises(&invoices, &others).await, [0; 5]);
     });
 }
 

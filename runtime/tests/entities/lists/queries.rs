@@ -26,7 +26,7 @@ fn a_placed_index_gives_only_the_entries_and_takes_only_the_cursors_of_its_key()
         let ids = ["red", "red:1", "red:2", "red2:1", "re:1", ":1", "blue:red"];
         join_all(ids.map(|id| set(&world, id, 1, 5))).await;
         let (tickets, index) = (tickets(&world), tickets(&world).index(TicketByStatus));
-        for (team, expected) in [("red", &ids[..3]), ("", &ids[5..6]), ("green", &[])] {
+        for (team, expected) in [("red", &ids[..3]), ("red2", &ids[3..4]), ("", &ids[5..6]), ("green", &[])] {
             let entries: Vec<_> = index.clone().within(team).limit(2).stream().try_collect().await.unwrap();
             assert_eq!(Vec::from_iter(entries.iter().map(|it| &it.id)), expected);
         }

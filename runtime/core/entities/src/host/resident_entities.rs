@@ -12,6 +12,8 @@ use crate::model::kinds::registry::ErasedEntity;
 
 /// About how much memory an awake entity takes beside its name and its state.
 const RESIDENT_BYTES: usize = 320;
+/// The queue may have a place of a removed entity for each awake one, and so many more.
+const STALE_PLACES_MAX: usize = 1_024;
 
 /// An entity that is awake.
 pub(crate) struct Resident {
@@ -113,6 +115,11 @@ impl Residents {
     /// Forgets one; it is made anew when it is needed.
     pub(crate) fn remove(&mut self, name: &str) {
         self.bytes -= self.by_name.remove(name).map_or(0, |resident| resident.bytes as usize);
+        // The places of removed entities would otherwise stay for the whole idle time.
+        if self.queue.len() > 2 * self.by_name.len() + STALE_PLACES_MAX {
+            self.queue
+                .retain(|place| self.by_name.get(&place.name).is_some_and(|it| it.number == place.number));
+        }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -148,5 +155,56 @@ impl Residents {
                 self.remove(&place.name);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use actix::Message;
+    use serde::{Deserialize, Serialize};
+    use synod_macros::Wire;
+
+    use super::*;
+    use crate::model::entity::{Entity, Live, Receive};
+    use crate::model::kinds::registry::Kinds;
+
+    #[derive(Default, Serialize, Deserialize)]
+    struct Lamp(bool);
+
+    #[derive(Message, Serialize, Deserialize, Wire)]
+    #[rtype(result = "()")]
+    #[wire(id = "lamp.Light")]
+    struct Light;
+
+    synod_macros::interface!(LampApi = "lamp" { Light });
+
+    impl Entity for Lamp {
+        type Event = bool;
+
+        fn apply(&mut self, is_lit: bool) {
+            self.0 = is_lit;
+        }
+    }
+
+    impl Receive<Light> for Lamp {
+        fn receive(lamp: &mut Live<'_, Self>, Light: Light) {
+            lamp.persist(true);
+        }
+    }
+
+    #[test]
+    fn removed_entities_leave_the_queue_and_the_others_still_fall_asleep() {
+        let (kinds, mut residents) = (Kinds::default().with::<Lamp, LampApi>("lamp"), Residents::default());
+        for number in 0..10_000 {
+            let (name, lamp) = (format!("lamp/{number}"), kinds.find("lamp").unwrap().wake(None).unwrap());
+            let saving = Saving::new(&*lamp, None, 0);
+            residents.add(name.as_str().into(), lamp, saving, Timestamp::default());
+            if number % 1_000 != 0 {
+                residents.remove(&name);
+            }
+        }
+        assert!(residents.len() == 10 && residents.queue.len() <= 20 + STALE_PLACES_MAX);
+        residents.sweep(Timestamp::default(), Duration::ZERO, (usize::MAX, usize::MAX), |_| true);
+        assert_eq!((residents.len(), residents.bytes()), (0, 0));
     }
 }

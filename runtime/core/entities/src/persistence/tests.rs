@@ -172,6 +172,22 @@ fn a_read_of_one_row_finds_no_removed_one_in_a_cached_block() {
 }
 
 #[test]
+fn an_erasure_spares_the_ids_that_continue_its_own_with_a_line_feed() {
+    let mut replica = Replica::new();
+    // So many that some share a bucket with the erased one.
+    let neighbours = Vec::from_iter((0..500).map(|number| format!("k/a\n{number}")));
+    replica.apply(neighbours.iter().map(|entity| keep(entity, "0", 1 << 30)));
+    replica.apply([keep("k/a", "0", 1 << 30), erasure_of("k/a", 1)]);
+    for entity in &neighbours {
+        let name = SideRecord::Answer.name(entity, "0");
+        assert!(
+            replica.with(|journal| journal.table().names_in_memory(&name, None).count() == 1),
+            "{entity:?}"
+        );
+    }
+}
+
+#[test]
 fn a_kind_is_found_while_the_erasure_of_a_deleted_entity_lowers_its_count() {
     let mut replica = four_runs();
     assert!(!replica.with(|it| it.records().has_unconfirmed("k/")));
