@@ -105,26 +105,31 @@ def print_costs(start: Callable[[], AbstractContextManager[CostsCluster]], group
             print(f"| {name} | {rounded(small)} | {rounded(large)} | {rounded(plain)} | {peer} |", flush=True)
 
 
-def print_lists(nodes: CostsCluster, count: int) -> None:
-    """No write touches the 10,000 lists, of which each has 20 entries."""
-    write_orders(nodes.box.folder / "orders.csv", count)
-    nodes.command_cost(count, "import orders.csv --kind order")
-    print(f"a write reaches 99 % of 1,000 readers of its list: {nodes.run('list.delay', 50, 1_000, first=1):.1f} ms")
+def print_lists(start: Callable[[], AbstractContextManager[CostsCluster]], count: int) -> None:
+    """No write touches the 10,000 lists, of which each has 20 entries. Writes slow down as a shard grows, so a second cluster is the control."""
+    medians = []
+    for lists in (0, 10_000):
+        with start() as nodes:
+            write_orders(nodes.box.folder / "orders.csv", count)
+            nodes.command_cost(count, "import orders.csv --kind order")
+            delay = nodes.run("list.delay", 50, 1_000, first=1)
+            nodes.run("list.page", 20_000, count)
+            memory = nodes.memory_bytes()
+            nodes.run("list.watch", lists)
+            growth = 3 * (nodes.memory_bytes() - memory)
+            rates = [write_rate(nodes, 100_000 * turn) for turn in (1, 2, 3)]
+        medians.append(sorted(rates)[1])
+        print(f"writes a second beside {lists:,} lists: {rates}", flush=True)
+    print(f"ratio of their medians: {medians[1] / medians[0]:.2f}")
+    print(f"a write reaches 99 % of 1,000 readers of its list: {delay:.1f} ms")
+    print(f"memory of an idle list, on all nodes: {growth / lists / 1_000:.1f} kB")
 
-    def rate(first: int) -> float:
-        nodes.settle()
-        began = time.monotonic()
-        nodes.run("list.place", 50_000, 1_000, first=first)
-        return 50_000 / (time.monotonic() - began)
 
-    before = [rate(100_000 * turn) for turn in (1, 2, 3)]
-    nodes.run("list.page", 20_000, count)
-    memory = nodes.memory_bytes()
-    nodes.run("list.watch", 10_000)
-    print(f"memory of an idle list, on all nodes: {3 * (nodes.memory_bytes() - memory) / 10_000 / 1_000:.1f} kB")
-    after = [rate(100_000 * turn) for turn in (4, 5, 6)]
-    print(f"writes a second without and beside 10,000 lists, three runs each: {[round(it) for it in before]}, {[round(it) for it in after]}")
-    print(f"ratio of their medians: {sorted(after)[1] / sorted(before)[1]:.2f}")
+def write_rate(nodes: CostsCluster, first: int) -> int:
+    nodes.settle()
+    began = time.monotonic()
+    nodes.run("list.place", 50_000, 1_000, first=first)
+    return round(50_000 / (time.monotonic() - began))
 
 
 def print_retention(nodes: CostsCluster, count: int) -> None:
@@ -165,8 +170,7 @@ def main() -> None:
     given = parser.parse_args()
     program, settings = str(given.program.resolve(strict=True)), {"COSTS_SHARDS": str(given.shards)}
     if given.groups == ["lists"]:
-        with running_costs(program, settings) as nodes:
-            print_lists(nodes, 50 * given.size)
+        print_lists(lambda: running_costs(program, settings), 50 * given.size)
     elif given.groups == ["retention"]:
         with running_costs(program, settings | {"COSTS_KEPT_S": "5", "COSTS_BUDGET_MIB": "32"}) as nodes:
             print_retention(nodes, 100 * given.size)
