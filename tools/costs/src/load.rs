@@ -13,7 +13,7 @@ use serde::Deserialize;
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 pub(crate) const TEXT: &str = "a text of about forty bytes, like a post";
 
-/// Counts what has arrived in this process without a caller: sends, reminders, messages and answers of live reads.
+/// Counts the sends, reminders, messages and live answers that this process has received. The benchmark waits for this count.
 #[derive(Clone, Default)]
 pub(crate) struct Deliveries(Arc<AtomicU64>);
 

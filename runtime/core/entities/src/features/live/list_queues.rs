@@ -11,11 +11,12 @@ use crate::messages::indexes::IndexSelection;
 use crate::naming::placement_key::shard_of;
 use crate::routing::handle::Entities;
 
-/// Maximum number of asks of all shards of a pool at a time. The asks of single shards divide as many among them.
+/// Maximum number of asks at a time in the queue of lists that read all shards.
+/// Lists of one placement key have a queue for each shard, and those queues divide this number among them.
 const ASKS_MAX: u32 = 16;
 const ASKS_OF_SHARD_MIN: u32 = 4;
 
-/// A pool's name, and the only shard that is asked. So a shard without a host holds up no list of another.
+/// A pool's name, and the shard if the list reads only one. So a shard without a host does not delay the lists of other shards.
 type ListQueueKey = (String, Option<u32>);
 
 #[derive(Default)]
