@@ -66,6 +66,8 @@ pub struct Config {
     /// Fewer of them when they are larger than so many bytes together: a peer that is further behind is as well served with a snapshot. About
     /// half of it to all of it stays. A node whose disk is full keeps none.
     pub keep_bytes: u64,
+    /// Lets a small state have a short log: `snapshot_bytes` and `keep_bytes` fall to 16 times the last snapshot, but not below this.
+    pub short_log_bytes: u64,
     /// How long a group has nothing to do before it sleeps: its machines then say nothing and want to be called at no time, as long as
     /// the nodes they rely on are watched by whoever drives them. Ten heartbeats or more, so that a group that is used now and
     /// then need not be woken each time; a new group sleeps at once until it is asked for something. `None` for groups that never sleep.
@@ -148,6 +150,7 @@ impl Config {
             snapshot_interval: Duration::ZERO,
             keep_entries: 10_000,
             keep_bytes: 256 << 20,
+            short_log_bytes: u64::MAX,
             hibernate_after: None,
             pre_vote: true,
             check_quorum: true,

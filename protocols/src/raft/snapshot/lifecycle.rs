@@ -22,6 +22,9 @@ const ENTRIES_MAX: u64 = 10;
 /// Members take their snapshots at different times once this many bytes of entries follow the last one.
 const STAGGERED_BYTES_MIN: u64 = 16 << 20;
 
+/// The size of a short log, in sizes of the snapshot.
+const SHORT_LOG_RATIO: u64 = 16;
+
 /// Callers that may wait for a snapshot at a time.
 const ASKERS_MAX: usize = 1 << 10;
 
@@ -237,13 +240,22 @@ impl Raft {
         let Config { snapshot_entries, snapshot_bytes, snapshot_interval, .. } = *self.config;
         let SnapshotState { counted_from, counted_since, wanted, bytes: last, .. } = self.snapshots;
         let counts = [self.applying.applied.0.saturating_sub(counted_from.0), self.applying.bytes];
-        let percent = self.snapshot_percent();
+        let (percent, snapshot_bytes) = (self.snapshot_percent(), self.for_state_size(snapshot_bytes));
         let [entries, bytes] = counts.map(|count| count.saturating_mul(100) / percent);
         let pays = bytes >= last || entries >= snapshot_entries.saturating_mul(ENTRIES_MAX);
         wanted
             || (pays && (entries >= snapshot_entries || bytes >= snapshot_bytes))
             || (!snapshot_interval.is_zero()
                 && self.applying.issued_time >= counted_since.after(snapshot_interval))
+    }
+
+    /// Lowers a limit on bytes of log if the state is small. The size of a snapshot that was opened or installed is not known.
+    pub(crate) fn for_state_size(&self, limit: u64) -> u64 {
+        let SnapshotState { index, bytes, .. } = self.snapshots;
+        if bytes == 0 && index > LogIndex::ZERO {
+            return limit;
+        }
+        limit.min(bytes.saturating_mul(SHORT_LOG_RATIO).max(self.config.short_log_bytes))
     }
 
     /// At what percentage of the limits the next snapshot is due. It differs between members, so that a majority rarely writes one at once.

@@ -76,6 +76,31 @@ fn of_large_entries_fewer_are_kept() {
 }
 
 #[test]
+fn the_log_of_a_small_state_stays_short() {
+    let entries_after = |state_bytes| {
+        let short = |config| Config {
+            snapshot_bytes: 1 << 20,
+            keep_entries: 1_000,
+            keep_bytes: 1 << 20,
+            short_log_bytes: 8 << 10,
+            ..config
+        };
+        let mut cluster = Cluster::with(3, short).elect(1);
+        cluster.node(1).snapshot_bytes = state_bytes;
+        for _ in 0..100 {
+            cluster.propose(1, &"x".repeat(1 << 10));
+            cluster.settle();
+        }
+        let status = cluster.raft(1).status();
+        status.applied.0 - status.first_index.0
+    };
+    assert!(entries_after(100) <= 16);
+    assert!((17..=64).contains(&entries_after(2 << 10)));
+    assert!(entries_after(64 << 10) > 90);
+    assert!(entries_after(0) > 90, "its size is not known");
+}
+
+#[test]
 fn for_want_of_room_what_is_kept_goes_and_then_what_a_snapshot_can_free() {
     let rare = |config| Config { snapshot_entries: 20, keep_entries: 1_000, keep_bytes: 1 << 20, ..config };
     let mut cluster = Cluster::with(3, rare).elect(1);

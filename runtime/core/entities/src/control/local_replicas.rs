@@ -33,6 +33,8 @@ use crate::persistence::paging::page_out;
 const CONCURRENT_MAX: usize = 8;
 /// Bytes of entries that a replica keeps in memory for members that are a little behind.
 const CACHE_BYTES: usize = 256 << 10;
+/// A shard with little data is flushed after so much log, and keeps as much again.
+const SHORT_LOG_BYTES: u64 = 16 << 20;
 
 /// The shards on one node.
 pub(crate) struct LocalReplicas {
@@ -226,6 +228,7 @@ impl LocalReplicas {
             settings.awake_for = *config.hibernate_after.get_or_insert(config.heartbeat_interval * 20);
             config.snapshot_bytes = (config.snapshot_bytes / shards).max(4 << 20);
             config.keep_bytes = (config.keep_bytes / shards).max(1 << 20);
+            config.short_log_bytes = SHORT_LOG_BYTES;
         };
         let nodes = placement.names(shard);
         let group = if founds {
