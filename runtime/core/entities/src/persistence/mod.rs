@@ -14,6 +14,7 @@ mod framing;
 pub(crate) mod id_epochs;
 pub(crate) mod journal;
 pub(crate) mod key_range;
+mod map_chunk;
 pub(crate) mod merge_policy;
 pub(crate) mod outbox;
 pub(crate) mod packed_changes;

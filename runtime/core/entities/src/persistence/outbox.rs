@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use synod_protocols::LogTime;
 use synod_telemetry::TraceContext;
 
+use crate::persistence::map_chunk::MapKey;
 use crate::persistence::shared_map::{SharedMap, SharedSet};
 
 /// A message on its way from one entity to another.
@@ -48,6 +49,14 @@ pub struct Outbox {
 
 /// An entity, and the name of one of its reminders.
 pub(crate) type ReminderKey = (String, String);
+
+impl MapKey for ReminderKey {
+    fn sort_bytes(&self) -> &[u8] {
+        self.0.as_bytes()
+    }
+}
+
+impl MapKey for (LogTime, String, String) {}
 
 /// What release dea9174 does not keep of reminders. Only the owner acts on it, so replicas with and without it stay the same.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

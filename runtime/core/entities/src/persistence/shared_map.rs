@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::Arc;
 
 use serde::ser::{SerializeMap, SerializeSeq};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::persistence::map_chunk::{MapChunk, MapKey, MapPrefix};
 
 /// A chunk with so many entries is split.
 const CHUNK_MAX: usize = 128;
@@ -18,9 +19,8 @@ type ChunkPosition = (usize, usize);
 /// The map.
 #[derive(Clone, Debug)]
 pub(super) struct SharedMap<K, V> {
-    /// In the order of their keys. None is empty. Each comparison of keys may miss the processor's cache, and a
-    /// binary search needs half as many as a `BTreeMap`.
-    chunks: Vec<Arc<Vec<(K, V)>>>,
+    /// In the order of their keys. None is empty.
+    chunks: Vec<MapChunk<K, V>>,
 }
 
 /// The set.
@@ -33,23 +33,23 @@ impl<K, V> SharedMap<K, V> {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.chunks.iter().map(|chunk| chunk.len()).sum()
+        self.chunks.iter().map(MapChunk::len).sum()
     }
 
     fn between(&self, from: ChunkPosition, to: ChunkPosition) -> impl DoubleEndedIterator<Item = (&K, &V)> {
         let entries = move |number: usize| {
             let chunk = &self.chunks[number];
             let start = if number == from.0 { from.1 } else { 0 };
-            &chunk[start..if number == to.0 { to.1 } else { chunk.len() }]
+            chunk.entries(start..if number == to.0 { to.1 } else { chunk.len() })
         };
-        (from.0..self.chunks.len().min(to.0 + 1)).flat_map(entries).map(parts_of)
+        (from.0..self.chunks.len().min(to.0 + 1)).flat_map(entries)
     }
 }
 
-impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
+impl<K: MapKey, V: Clone> SharedMap<K, V> {
     pub(super) fn get(&self, key: &K) -> Option<&V> {
         let (chunk, found) = self.search(key);
-        found.ok().map(|at| &self.chunks[chunk][at].1)
+        found.ok().map(|at| self.chunks[chunk].at(at).1)
     }
 
     /// The entries from this key on.
@@ -70,7 +70,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     pub(super) fn last_up_to(&self, key: &K) -> Option<(&K, &V)> {
         let (chunk, found) = self.search(key);
         let at = found.map_or_else(|next| next.checked_sub(1), Some)?;
-        Some(parts_of(&self.chunks[chunk][at]))
+        Some(self.chunks[chunk].at(at))
     }
 
     /// Removes the entries of [`SharedMap::range`].
@@ -89,17 +89,16 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     pub(super) fn insert(&mut self, key: K, value: V) -> Option<V> {
         let (number, found) = self.search(&key);
         if self.chunks.is_empty() {
-            self.chunks.push(Arc::default());
+            self.chunks.push(MapChunk::default());
         }
-        let chunk = Arc::make_mut(&mut self.chunks[number]);
+        let chunk = &mut self.chunks[number];
         match found {
-            Ok(at) => return Some(std::mem::replace(&mut chunk[at].1, value)),
-            Err(at) => chunk.insert(at, (key, value)),
+            Ok(at) => return Some(chunk.replace(at, value)),
+            Err(at) => chunk.insert(at, key, value),
         }
         if chunk.len() == CHUNK_MAX {
             let upper = chunk.split_off(CHUNK_MAX / 2);
-            chunk.shrink_to_fit();
-            self.chunks.insert(number + 1, Arc::new(upper));
+            self.chunks.insert(number + 1, upper);
         }
         None
     }
@@ -117,8 +116,9 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     /// The only chunk that can have the key, and the result of a binary search in it. Zeros if there are no chunks.
     fn search(&self, key: &K) -> (usize, Result<usize, usize>) {
         let Some(later) = self.chunks.get(1..) else { return (0, Err(0)) };
-        let chunk = later.partition_point(|chunk| chunk[0].0 <= *key);
-        (chunk, self.chunks[chunk].binary_search_by(|entry| entry.0.cmp(key)))
+        let prefix = MapPrefix::of(key);
+        let chunk = later.partition_point(|chunk| chunk.begins_by(key, &prefix));
+        (chunk, self.chunks[chunk].search(key))
     }
 
     /// Where the key is or would be.
@@ -129,25 +129,21 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
 
     /// Removes these entries of a chunk, and gives the first.
     fn take(&mut self, number: usize, entries: Range<usize>) -> Option<(K, V)> {
-        let chunk = Arc::make_mut(self.chunks.get_mut(number).filter(|_| !entries.is_empty())?);
-        let first = chunk.drain(entries).next();
-        if chunk.is_empty() {
+        let chunk = self.chunks.get_mut(number).filter(|_| !entries.is_empty())?;
+        let first = chunk.take(entries);
+        if chunk.len() == 0 {
             self.chunks.remove(number);
-        } else if chunk.capacity() > 2 * chunk.len() + 4 {
-            chunk.shrink_to(chunk.len() + chunk.len() / 2);
         }
         first
     }
 
     fn of_sorted(mut entries: impl Iterator<Item = (K, V)>) -> Self {
-        let next = || Some(entries.by_ref().take(CHUNK_MAX / 2).collect::<Vec<_>>());
-        Self {
-            chunks: std::iter::from_fn(next).take_while(|chunk| !chunk.is_empty()).map(Arc::new).collect(),
-        }
+        let next = || Some(MapChunk::of_sorted(entries.by_ref().take(CHUNK_MAX / 2)));
+        Self { chunks: std::iter::from_fn(next).take_while(|chunk| chunk.len() > 0).collect() }
     }
 }
 
-impl<K: Ord + Clone> SharedSet<K> {
+impl<K: MapKey> SharedSet<K> {
     pub(super) fn iter(&self) -> impl Iterator<Item = &K> {
         self.0.iter().map(|(key, ())| key)
     }
@@ -199,31 +195,28 @@ impl<K: Serialize> Serialize for SharedSet<K> {
     }
 }
 
-impl<'de, K: Deserialize<'de> + Ord + Clone, V: Deserialize<'de> + Clone> Deserialize<'de>
-    for SharedMap<K, V>
-{
+impl<'de, K: Deserialize<'de> + MapKey, V: Deserialize<'de> + Clone> Deserialize<'de> for SharedMap<K, V> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Ok(Self::of_sorted(BTreeMap::<K, V>::deserialize(deserializer)?.into_iter()))
     }
 }
 
-impl<'de, K: Deserialize<'de> + Ord + Clone> Deserialize<'de> for SharedSet<K> {
+impl<'de, K: Deserialize<'de> + MapKey> Deserialize<'de> for SharedSet<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let keys = BTreeSet::<K>::deserialize(deserializer)?;
         Ok(Self(SharedMap::of_sorted(keys.into_iter().map(|key| (key, ())))))
     }
 }
 
-const fn parts_of<K, V>((key, value): &(K, V)) -> (&K, &V) {
-    (key, value)
-}
-
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
     use synod_protocols::prng::Prng;
     use synod_wire::{decode, encode_body};
 
     use super::*;
+
+    impl MapKey for u64 {}
 
     #[test]
     fn they_act_and_are_encoded_like_those_of_the_standard_library_and_copies_stay_as_they_were() {
@@ -280,13 +273,40 @@ mod tests {
     }
 
     #[test]
+    fn keys_with_long_common_prefixes_and_zeros_keep_their_order() {
+        let (mut shared, mut plain, mut rng) = (SharedMap::default(), BTreeMap::new(), Prng::new(3));
+        let any = |rng: &mut Prng| {
+            let mut key = vec![*rng.pick(&[0, 7]).unwrap(); *rng.pick(&[0, 1, 20, 50, 70]).unwrap()];
+            key.extend((0..rng.below(11)).map(|_| *rng.pick(&[0, 7, 255]).unwrap()));
+            Bytes::from(key)
+        };
+        for step in 0..20_000 {
+            let (key, other) = (any(&mut rng), any(&mut rng));
+            if step % 2_500 == 0 {
+                shared.remove_range(&key, &other);
+                plain.retain(|it, _| !(&key..&other).contains(&it));
+            } else if rng.chance(0.7) {
+                assert_eq!(shared.insert(key.clone(), step), plain.insert(key, step));
+            } else {
+                assert_eq!(shared.remove(&key), plain.remove(&key));
+            }
+            assert_eq!(shared.last_up_to(&other), plain.range(..=other).next_back());
+        }
+        assert!(shared.chunks.len() > 10 && shared.iter().eq(&plain));
+    }
+
+    #[test]
     fn a_write_after_a_copy_copies_one_chunk() {
         let mut map = SharedMap::default();
         (0..10_000).for_each(|key| _ = map.insert(key, ()));
         let copy = map.clone();
         map.remove(&5_000);
         map.remove(&10_000);
-        let copied = map.chunks.iter().zip(&copy.chunks).filter(|(own, other)| !Arc::ptr_eq(own, other));
+        let copied = map
+            .chunks
+            .iter()
+            .zip(&copy.chunks)
+            .filter(|(own, other)| !std::ptr::eq(own.at(0).0, other.at(0).0));
         assert_eq!(copied.map(|(own, _)| own.len()).collect::<Vec<_>>(), [CHUNK_MAX / 2 - 1]);
     }
 }
