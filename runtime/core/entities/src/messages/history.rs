@@ -17,12 +17,12 @@ pub(crate) const HISTORY_EXPIRY: u32 = number_of("synod.entities.ExpireEvents");
 pub(crate) enum HistoryRequest {
     Read {
         after: u64,
+        /// Whether the caller needs no readable events. Release 0.4.0 ignores it.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        has_types: bool,
     },
     /// Replays one page. The last one also compares the states, and may write.
-    Rebuild {
-        from: Option<RebuildCursor>,
-        writes: bool,
-    },
+    Rebuild { from: Option<RebuildCursor>, writes: bool },
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, Wire)]

@@ -9,6 +9,8 @@ use synod_wire::error::Cause;
 use crate::model::kinds::registry::Kinds;
 use crate::model::kinds::unique_definition::UniqueDefinition;
 use crate::model::refusal_conversion::RefusalConversion;
+use crate::model::state_version::ReadEventFn;
+use crate::model::stored_schema::declared::DeclaredKind;
 use crate::routing::pools::Pools;
 
 #[derive(Default)]
@@ -17,6 +19,8 @@ pub(crate) struct HostedDeclarations {
     indexes: Mutex<Vec<(String, &'static str, u64)>>,
     unique_values: Mutex<Vec<UniqueDefinition>>,
     refusal_conversions: Mutex<Vec<(u32, RefusalConversion)>>,
+    /// By kind.
+    event_readers: Mutex<Vec<(String, ReadEventFn)>>,
 }
 
 impl HostedDeclarations {
@@ -26,6 +30,9 @@ impl HostedDeclarations {
         hosted.unique_values.lock().extend_from_slice(UniqueDefinition::all(&kinds.settings));
         hosted.refusal_conversions.lock().extend_from_slice(&kinds.refusal_conversions);
         for kind in kinds.names() {
+            if let Some(declared) = DeclaredKind::find(&kinds.settings, kind) {
+                hosted.event_readers.lock().push((kind.to_owned(), declared.present_version().1.read_event));
+            }
             for index in kinds.indexes(kind) {
                 hosted.indexes.lock().push((kind.to_owned(), index.name, index.source));
             }
@@ -51,6 +58,12 @@ impl HostedDeclarations {
         let hosted = Pools::of(system)?.feature::<Self>()?;
         let conversions = hosted.refusal_conversions.lock();
         conversions.iter().find(|it| it.0 == message).map(|it| it.1)
+    }
+
+    pub(crate) fn event_reader(system: &ActorSystem, kind: &str) -> Option<ReadEventFn> {
+        let hosted = Pools::of(system)?.feature::<Self>()?;
+        let readers = hosted.event_readers.lock();
+        readers.iter().find(|it| it.0 == kind).map(|it| it.1)
     }
 
     pub(crate) fn index_source(system: &ActorSystem, kind: &str, name: &str) -> Option<u64> {

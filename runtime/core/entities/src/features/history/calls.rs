@@ -14,11 +14,13 @@ use synod_wire::json::untyped::json_of;
 use tokio::time::Instant;
 
 use crate::features::history::layout::{EVENT, StoredEvent, number_and_sort};
+use crate::features::history::requests::readable_event;
 use crate::messages::history::{HistoryReply, HistoryRequest};
 use crate::model::entity::Entity;
 use crate::model::rebuild::event_of;
-use crate::model::state_version::untagged;
+use crate::model::state_version::{ReadEventFn, untagged};
 use crate::routing::handle::Entities;
+use crate::routing::hosted_declarations::HostedDeclarations;
 
 /// Some events of one entity, the oldest first.
 #[derive(Debug)]
@@ -42,7 +44,9 @@ pub struct RecordedEvent {
     /// The [id](crate::model::principal::Principal::id) of its caller, if that signed in at the API gateway or the method takes `#[caller]`.
     pub caller: Option<String>,
     stored: Bytes,
+    /// Empty if this node has the type of the event.
     readable: Bytes,
+    read: Option<ReadEventFn>,
 }
 
 /// Whether a rebuild stores its result.
@@ -100,10 +104,13 @@ impl RecordedEvent {
         event_of::<E>(&self.stored).map_err(HistoryError::Refused)
     }
 
-    /// The event as an export shows it. One that its host cannot read, or of over 64 KiB, has the form of `synod entities show`.
+    /// The event as an export shows it. One that the program cannot read, or of over 64 KiB, has the form of `synod entities show`.
     #[must_use]
     pub fn to_json(&self) -> Value {
-        json_of(&self.readable).or_else(|_| json_of(untagged(&self.stored).1)).unwrap_or_default()
+        let own = self.read.and_then(|read| readable_event(read, &self.stored));
+        json_of(own.as_ref().unwrap_or(&self.readable))
+            .or_else(|_| json_of(untagged(&self.stored).1))
+            .unwrap_or_default()
     }
 }
 
@@ -120,16 +127,18 @@ impl Entities {
         after: u64,
         limit: Duration,
     ) -> Result<HistoryPage, HistoryError> {
-        let reply = self.ask_about_history(kind, id, HistoryRequest::Read { after }, limit).await?;
+        let read = HostedDeclarations::event_reader(self.system(), kind);
+        let request = HistoryRequest::Read { after, has_types: read.is_some() };
+        let reply = self.ask_about_history(kind, id, request, limit).await?;
         let HistoryReply::Rows(rows, has_more) = reply else { return Err(malformed()) };
-        let mut page = HistoryPage { events: Vec::new(), next: None };
+        let mut page = HistoryPage { events: Vec::with_capacity(rows.len()), next: None };
         for (key, value, readable) in rows {
             let (number, sort) = number_and_sort(&key);
             page.next = has_more.then_some(number);
             if sort == EVENT {
-                let StoredEvent { time_ms, message, caller, event } =
+                let StoredEvent { time_ms, message, caller, event: stored } =
                     decode::<StoredEvent>(&value, usize::MAX).map_err(|_| malformed())?;
-                page.events.push(RecordedEvent { number, time_ms, message, caller, stored: event, readable });
+                page.events.push(RecordedEvent { number, time_ms, message, caller, stored, readable, read });
             }
         }
         Ok(page)

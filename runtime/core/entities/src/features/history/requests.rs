@@ -17,6 +17,7 @@ use crate::messages::history::{HistoryReply, HistoryRequest, RebuildCursor};
 use crate::model::kinds::index_definition::IndexDefinition;
 use crate::model::kinds::registry::{ErasedEntity, Kinds};
 use crate::model::kinds::unique_definition::UniqueDefinition;
+use crate::model::state_version::ReadEventFn;
 use crate::model::stored_schema::declared::DeclaredKind;
 use crate::model::turn_failure::Failed;
 use crate::persistence::annotations::set_count;
@@ -50,12 +51,12 @@ impl HistoryTurn<'_> {
             return Err(Failed { why: Cause::Unsupported.into(), is_torn: false, reason: None });
         }
         match request {
-            HistoryRequest::Read { after } => {
+            HistoryRequest::Read { after, has_types } => {
                 let page = self.page_after(&self.rows.key(after, BASE))?;
-                let mut rows = Vec::new();
+                let mut rows = Vec::with_capacity(page.rows.len());
                 for (key, value) in page.rows {
-                    let readable = self.readable_event(&key, &value).unwrap_or_default();
-                    rows.push((key, value, readable));
+                    let readable = if has_types { None } else { self.readable_row(&key, &value) };
+                    rows.push((key, value, readable.unwrap_or_default()));
                 }
                 Ok(HistoryReply::Rows(rows, page.is_full))
             }
@@ -227,17 +228,20 @@ impl HistoryTurn<'_> {
     }
 
     /// The same for the event in a row.
-    fn readable_event(&self, key: &[u8], row: &[u8]) -> Option<Bytes> {
+    fn readable_row(&self, key: &[u8], row: &[u8]) -> Option<Bytes> {
         if number_and_sort(key).1 == BASE {
             return None;
         }
         let kind = DeclaredKind::find(&self.kinds.settings, kind_of(self.rows.entity))?;
-        let (read, stored) =
-            (kind.present_version().1.read_event, decode::<StoredEvent>(row, usize::MAX).ok()?);
-        let (value, _) =
-            catch_unwind(AssertUnwindSafe(|| StoredJson::write(&*read(&stored.event)?))).ok()??;
-        Some(encode_body(&value)).filter(|it| it.len() <= SHOWN_BYTES_MAX)
+        let stored = decode::<StoredEvent>(row, usize::MAX).ok()?;
+        readable_event(kind.present_version().1.read_event, &stored.event)
     }
+}
+
+/// An event as an export shows it.
+pub(super) fn readable_event(read: ReadEventFn, stored: &[u8]) -> Option<Bytes> {
+    let (value, _) = catch_unwind(AssertUnwindSafe(|| StoredJson::write(&*read(stored)?))).ok()??;
+    Some(encode_body(&value)).filter(|it| it.len() <= SHOWN_BYTES_MAX)
 }
 
 /// A base replaces the record, also after a failure. An event has to follow the row before it.
