@@ -73,14 +73,16 @@ impl IdempotencyKeys {
             return Ok(turn.refuse(keyed, SideTurn { answer, ..SideTurn::default() }));
         }
         let first = kept_form(&body, &|| turn.shard().kinds.find(kind_of(keyed.entity))?.rewriter(message));
+        let is_visit = keyed.call.message == VISIT;
         let mut kept = KeptAnswer {
             message,
             fingerprint: fingerprint(&first),
             answer: None,
-            request: kept_request(&first),
+            // A job repeats a visit with the same bytes, so the fingerprint is enough.
+            request: if is_visit && first == body { Bytes::new() } else { kept_request(&first) },
         };
         let bytes_max = KEPT_BYTES_MAX.min(turn.shard().round_bytes_max / 4);
-        let least_ms = if keyed.call.message == VISIT { VISIT_KEPT_MS } else { 0 };
+        let least_ms = if is_visit { VISIT_KEPT_MS } else { 0 };
         let kept_ms = millis(turn.shard().kinds.keys_kept()).max(least_ms);
         let mut is_stored = false;
         let outcome = turn.run_and_reply(keyed, EntityWork::Message(message, &body), &mut |answer| {
