@@ -106,8 +106,11 @@ def print_costs(start: Callable[[], AbstractContextManager[CostsCluster]], group
 
 
 def print_lists(start: Callable[[], AbstractContextManager[CostsCluster]], count: int) -> None:
-    """No write touches the 10,000 lists, of which each has 20 entries. Writes slow down as a shard grows, so a second cluster is the control."""
-    medians = []
+    """No write touches the 10,000 lists, of which each has 20 entries.
+
+    Writes slow down as a shard grows, so a second cluster is the control. A rate spans several flushes, which would otherwise fall into only one of the runs.
+    """
+    rates = []
     for lists in (0, 10_000):
         with start() as nodes:
             write_orders(nodes.box.folder / "orders.csv", count)
@@ -117,19 +120,14 @@ def print_lists(start: Callable[[], AbstractContextManager[CostsCluster]], count
             memory = nodes.memory_bytes()
             nodes.run("list.watch", lists)
             growth = 3 * (nodes.memory_bytes() - memory)
-            rates = [write_rate(nodes, 100_000 * turn) for turn in (1, 2, 3)]
-        medians.append(sorted(rates)[1])
-        print(f"writes a second beside {lists:,} lists: {rates}", flush=True)
-    print(f"ratio of their medians: {medians[1] / medians[0]:.2f}")
+            nodes.settle()
+            began = time.monotonic()
+            nodes.run("list.place", count // 3, 1_000, first=100_000)
+            rates.append(count // 3 / (time.monotonic() - began))
+        print(f"writes a second beside {lists:,} lists: {rates[-1]:,.0f}", flush=True)
+    print(f"their ratio: {rates[1] / rates[0]:.2f}")
     print(f"a write reaches 99 % of 1,000 readers of its list: {delay:.1f} ms")
     print(f"memory of an idle list, on all nodes: {growth / lists / 1_000:.1f} kB")
-
-
-def write_rate(nodes: CostsCluster, first: int) -> int:
-    nodes.settle()
-    began = time.monotonic()
-    nodes.run("list.place", 50_000, 1_000, first=first)
-    return round(50_000 / (time.monotonic() - began))
 
 
 def print_retention(nodes: CostsCluster, count: int) -> None:
