@@ -122,7 +122,7 @@ impl Raft {
         let bytes = entries.bytes() as u64;
         self.applying.bytes += bytes;
         self.snapshots.log_bytes += bytes;
-        self.applying.tail.extend(last.index, bytes, self.for_state_size(self.config.keep_bytes));
+        self.applying.tail.extend(last.index, bytes, self.kept_bytes());
         out.apply(entries);
     }
 

@@ -249,13 +249,15 @@ impl Raft {
                 && self.applying.issued_time >= counted_since.after(snapshot_interval))
     }
 
-    /// Lowers a limit on bytes of log if the state is small. The size of a snapshot that was opened or installed is not known.
-    pub(crate) fn for_state_size(&self, limit: u64) -> u64 {
-        let SnapshotState { index, bytes, .. } = self.snapshots;
-        if bytes == 0 && index > LogIndex::ZERO {
-            return limit;
-        }
-        limit.min(bytes.saturating_mul(SHORT_LOG_RATIO).max(self.config.short_log_bytes))
+    /// The bytes of log that stay below a snapshot. The state may be large as long as this node has taken no snapshot of it.
+    pub(crate) fn kept_bytes(&self) -> u64 {
+        let is_size_unknown = self.snapshots.bytes == 0 && self.snapshots.index > LogIndex::ZERO;
+        if is_size_unknown { self.config.keep_bytes } else { self.for_state_size(self.config.keep_bytes) }
+    }
+
+    /// Lowers a limit on bytes of log if the last snapshot was small.
+    fn for_state_size(&self, limit: u64) -> u64 {
+        limit.min(self.snapshots.bytes.saturating_mul(SHORT_LOG_RATIO).max(self.config.short_log_bytes))
     }
 
     /// At what percentage of the limits the next snapshot is due. It differs between members, so that a majority rarely writes one at once.

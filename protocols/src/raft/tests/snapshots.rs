@@ -77,6 +77,7 @@ fn of_large_entries_fewer_are_kept() {
 
 #[test]
 fn the_log_of_a_small_state_stays_short() {
+    // The entries after the last snapshot, and all in the log.
     let entries_after = |state_bytes| {
         let short = |config| Config {
             snapshot_bytes: 1 << 20,
@@ -92,12 +93,12 @@ fn the_log_of_a_small_state_stays_short() {
             cluster.settle();
         }
         let status = cluster.raft(1).status();
-        status.applied.0 - status.first_index.0
+        [status.snapshot_index, status.first_index].map(|index| status.applied.0 - index.0)
     };
-    assert!(entries_after(100) <= 16);
-    assert!((17..=64).contains(&entries_after(2 << 10)));
-    assert!(entries_after(64 << 10) > 90);
-    assert!(entries_after(0) > 90, "its size is not known");
+    assert!(matches!(entries_after(100), [..8, ..=16]));
+    assert!(matches!(entries_after(2 << 10), [..32, 17..=64]));
+    assert!(matches!(entries_after(64 << 10), [90.., 90..]));
+    assert!(matches!(entries_after(0), [..8, 90..]), "its size is not known");
 }
 
 #[test]
