@@ -21,7 +21,7 @@ pub(crate) async fn read(request: HttpRequest, state: Data<GatewayState>) -> Res
     let (kind, id) = (required(&query, "kind")?, required(&query, "id")?);
     let pool = deadline.wait(pool_of(&state, &kind)).await??;
     let (kind, after) = (stored_kind(&state, kind), query.number("after")?.unwrap_or(0));
-    let page = pool.history(&kind, &id, after, deadline.left()).await.map_err(http_error)?;
+    let page = pool.history_by_host(&kind, &id, after, deadline.left()).await.map_err(http_error)?;
     let mut events = Vec::new();
     for it in &page.events {
         events.push(json!({

@@ -104,7 +104,7 @@ impl RecordedEvent {
         event_of::<E>(&self.stored).map_err(HistoryError::Refused)
     }
 
-    /// The event as an export shows it. One that the program cannot read, or of over 64 KiB, has the form of `synod entities show`.
+    /// The event as an export by this program shows it. One that it cannot read, or of over 64 KiB, has the form of `synod entities show`.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let own = self.read.and_then(|read| readable_event(read, &self.stored));
@@ -128,6 +128,32 @@ impl Entities {
         limit: Duration,
     ) -> Result<HistoryPage, HistoryError> {
         let read = HostedDeclarations::event_reader(self.system(), kind);
+        self.history_page((kind, id), after, read, limit).await
+    }
+
+    /// The same with the JSON that the entity's host makes. During a deploy, it may know more fields than this node.
+    ///
+    /// # Errors
+    /// [`HistoryError`].
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn history_by_host(
+        &self,
+        kind: &str,
+        id: &str,
+        after: u64,
+        limit: Duration,
+    ) -> Result<HistoryPage, HistoryError> {
+        self.history_page((kind, id), after, None, limit).await
+    }
+
+    async fn history_page(
+        &self,
+        (kind, id): (&str, &str),
+        after: u64,
+        read: Option<ReadEventFn>,
+        limit: Duration,
+    ) -> Result<HistoryPage, HistoryError> {
         let request = HistoryRequest::Read { after, has_types: read.is_some() };
         let reply = self.ask_about_history(kind, id, request, limit).await?;
         let HistoryReply::Rows(rows, has_more) = reply else { return Err(malformed()) };
