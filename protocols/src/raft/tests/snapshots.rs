@@ -95,10 +95,10 @@ fn the_log_of_a_small_state_stays_short() {
         let status = cluster.raft(1).status();
         [status.snapshot_index, status.first_index].map(|index| status.applied.0 - index.0)
     };
-    assert!(matches!(entries_after(100), [..8, ..=16]));
-    assert!(matches!(entries_after(2 << 10), [..32, 17..=64]));
-    assert!(matches!(entries_after(64 << 10), [90.., 90..]));
-    assert!(matches!(entries_after(0), [..8, 90..]), "its size is not known");
+    assert!(matches!(entries_after(100), [0..8, 0..=16]));
+    assert!(matches!(entries_after(2 << 10), [0..32, 17..=64]));
+    assert!(matches!(entries_after(64 << 10), [90..=110, 90..=110]));
+    assert!(matches!(entries_after(0), [0..8, 90..=110]), "its size is not known");
 }
 
 #[test]
