@@ -14,8 +14,10 @@ use synod_protocols::resilience::permits::LimitRules;
 ///
 /// const BANK: Limit = Limit::new("bank").each_key(3).each_key_per_second(10).in_all(50);
 ///
-/// async fn balance(node: &Node, tenant: &str) -> Result<u64, LimitError> {
-///     BANK.call(node, tenant, async { 42 }).await
+/// # async fn ask_bank(_tenant: &str) -> std::io::Result<u64> { Ok(42) }
+/// async fn balance(node: &Node, tenant: &str) -> Result<u64, Box<dyn std::error::Error>> {
+///     let answer = BANK.call(node, tenant, ask_bank(tenant)).await?;
+///     Ok(answer?)
 /// }
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

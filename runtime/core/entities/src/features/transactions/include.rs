@@ -43,7 +43,7 @@ impl<E: Entity> Live<'_, E> {
     ///     }
     ///
     ///     pub fn settle(bill: &mut Live<Self>) {
-    ///         bill.include(Account::at(&bill.payer).withdraw(bill.open_cents));
+    ///         bill.include(AccountApi::at(&bill.payer).withdraw(bill.open_cents));
     ///         bill.persist(bill.open_cents);
     ///     }
     /// }
