@@ -57,9 +57,7 @@ fn at_most_four_files_outside_its_folder_name_it() {
     while let Some(folder) = folders.pop() {
         for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
             let names_it = |text: String| {
-                let names = ["mod visits", "Visits", "\"visits", "/visits", "visits::"];
-                let mut code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
-                code.any(|line| names.iter().any(|name| line.contains(name)))
+                ["mod visits", "Visits", "\"visits", "/visits", "visits::"].iter().any(|it| text.contains(it))
             };
             if path.is_dir() && path != own && !path.ends_with("target") && !path.ends_with(".git") {
                 folders.push(path);

@@ -120,7 +120,7 @@ impl RowView {
         self.scan_from(newer, scan, &mut UncachedBlocks)
     }
 
-    /// Visits the keys of a span without copying them, until `visit` breaks. Blocks if there are runs.
+    /// Gives `visit` the keys of a span without copying them, until it breaks. Blocks if there are runs.
     pub(crate) fn visit_keys(
         &self,
         span: &RowSpan,
