@@ -32,6 +32,7 @@ impl Region {
         } else if let Some(answer) = self.read_entity(entity, &ask, followed.clone())? {
             let mut check = followed.as_ref().and_then(|it| it.check.lock().take());
             if let Some(new_log) = check.as_mut().and_then(|it| it.new_log.take()) {
+                self.tenure.residents.note_key_log(entity);
                 after = self.gather_turn(entity, vec![new_log.into()], Vec::new());
             }
             let revisions = check.filter(|_| ask.wants_revisions).map(|it| it.revisions);

@@ -24,6 +24,8 @@ pub(crate) struct Resident {
     pub(crate) saving: Saving,
     /// A hash of its stored index keys, if they are known.
     pub(crate) index_hash: Option<u64>,
+    /// Whether it may have key logs, if that is known. It is never `Some(false)` while one is committed or staged.
+    pub(crate) may_have_key_logs: Option<bool>,
     /// Its part of [`Residents::bytes`].
     bytes: u32,
     used: Timestamp,
@@ -56,7 +58,17 @@ impl Resident {
         saving: Saving,
         now: Timestamp,
     ) -> Self {
-        Self { name, entity, changed: 0, saving, index_hash: None, bytes: 0, used: now, number: 0 }
+        Self {
+            name,
+            entity,
+            changed: 0,
+            saving,
+            index_hash: None,
+            may_have_key_logs: None,
+            bytes: 0,
+            used: now,
+            number: 0,
+        }
     }
 
     /// Estimates its memory anew, and corrects the sum. A state counts twice its encoded size.
@@ -80,6 +92,13 @@ impl Residents {
         if let Some(resident) = self.by_name.get_mut(name) {
             (resident.changed, resident.used) = (round, resident.used.max(now));
             resident.measure(&mut self.bytes);
+        }
+    }
+
+    /// A follower has created a key log of the entity.
+    pub(crate) fn note_key_log(&mut self, name: &str) {
+        if let Some(resident) = self.by_name.get_mut(name) {
+            resident.may_have_key_logs = Some(true);
         }
     }
 

@@ -43,7 +43,7 @@ pub(crate) fn run_turn(
 ) -> Result<(Bytes, Changed), Failed> {
     let message =
         if let EntityWork::Message(number, body) = &call.work { Some((*number, *body)) } else { None };
-    let Resident { entity, saving, index_hash, .. } = resident;
+    let Resident { entity, saving, index_hash, may_have_key_logs, .. } = resident;
     let was_stored = saving.is_stored();
     let unique_values = EarlierValues::of(&turn, entity.as_any());
     saving.prepare(&**entity);
@@ -110,8 +110,8 @@ pub(crate) fn run_turn(
     }
     indexes.update(&name, entity.as_any(), was_stored.then_some(&rows), index_hash, &mut changed.actions)?;
     unique_values.compare(&name, entity.as_any(), &rows, &mut changed)?;
-    let key_logs = log_keys(&name, &rows).map_err(|why| Failed { why, is_torn: true, reason: None })?;
-    changed.actions.extend(key_logs);
+    let key_logs = log_keys(&name, &rows, may_have_key_logs);
+    changed.actions.extend(key_logs.map_err(|why| Failed { why, is_torn: true, reason: None })?);
     changed.actions.extend(rows.changes.into_iter().map(ShardChange::Row));
     changed.actions.extend(rows.new_marks.iter().map(CollectionMark::change));
     changed.actions.extend(history);

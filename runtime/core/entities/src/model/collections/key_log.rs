@@ -81,12 +81,25 @@ impl FollowedKeys<'_> {
 }
 
 /// The changes that bring an entity's logs up to date with its turn.
-pub(crate) fn log_keys(entity: &str, rows: &TurnRows) -> Result<Vec<ShardChange>, Unhandled> {
+///
+/// The search for its logs goes through all sorted runs of the shard. So `may_have_logs` keeps the result for later turns.
+pub(crate) fn log_keys(
+    entity: &str,
+    rows: &TurnRows,
+    may_have_logs: &mut Option<bool>,
+) -> Result<Vec<ShardChange>, Unhandled> {
     if rows.is_deleted() {
         return key_log_removal(entity, &mut |scan| rows.scan(scan));
     }
     let mut put_rows = rows.changes.iter().filter_map(put_row).peekable();
-    if put_rows.peek().is_none() || rows.scan(&first_log(entity))?.rows.is_empty() {
+    if put_rows.peek().is_none() {
+        return Ok(Vec::new());
+    }
+    if may_have_logs.is_none() {
+        // This ignores a delete in an earlier turn of the transaction, which may still abort.
+        *may_have_logs = Some(rows.had_any(first_log(entity).span)?);
+    }
+    if *may_have_logs == Some(false) {
         return Ok(Vec::new());
     }
     let cleared = Vec::from_iter(rows.changes.iter().filter_map(cleared_prefix));
