@@ -7,7 +7,7 @@
 
     tier    its tests
     first   are in a default member, so `cargo test` runs them
-    usual   are in another member
+    usual   are in another member, or have #[ignore = "medium"]
     full    have #[ignore = "slow"]
     long    have #[ignore = "long: WHY"]
     step    have #[ignore = "step NAME: WHY"], and that step of `.ci/run` runs them
@@ -53,7 +53,7 @@ def tier_of(reason: str) -> str | None:
         return "step" if step[1] in STEPS else None
     if reason.startswith("long: "):
         return "long"
-    return {"slow": "full", "another test runs it as a process": "child"}.get(reason)
+    return {"medium": "usual", "slow": "full", "another test runs it as a process": "child"}.get(reason)
 
 
 def tiers(build: str) -> dict[Binary, dict[str, str]]:

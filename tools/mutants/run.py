@@ -62,7 +62,7 @@ def parse_options() -> argparse.Namespace:
     choice = parser.add_mutually_exclusive_group()
     choice.add_argument("names", nargs="*", default=[], metavar="NAME", help="Patches, without `.patch`. Without any choice, all.")
     choice.add_argument("--group", type=int, metavar="N", help="30 or more mutants. Consecutive N give all in turn.")
-    choice.add_argument("--draw", type=int, metavar="N", help="N random mutants, against only tests that are not slow.")
+    choice.add_argument("--draw", type=int, metavar="N", help="N random mutants, against only the quick tests.")
     parser.add_argument("--seed", type=int, default=0, help="For --draw.")
     parser.add_argument("--changed", metavar="COMMIT", help="The mutants of files changed since. Adds to another choice.")
     parser.add_argument("--list", action="store_true", help="Only prints the names of the chosen mutants.")

@@ -15,7 +15,7 @@ from patches import Mutant, MutantError, Tests
 from switches import VARIABLE
 
 SEEDS = re.compile(r"SYNOD_SEEDS=(\d+)\.\.(\d+)")
-SELECTED_BY_PREFIX = re.compile(r"(slow|step sweep_.*)?")
+SELECTED_BY_PREFIX = re.compile(r"(medium|slow|step sweep_.*)?")
 QUICK_SECONDS = 2
 TIMEOUT_SECONDS = 300
 LONG_TIMEOUT_SECONDS = 1800
@@ -92,7 +92,7 @@ def words(text: str) -> set[str]:
 
 
 def select(binary: Binary, tests: Tests) -> list[Tests]:
-    """Each test by its full name. Only its full name selects a test that is ignored, unless it is slow or a sweep."""
+    """Each test by its full name. Only its full name selects a test that is ignored, unless it is medium, slow or a sweep."""
     if tests.prefix in reasons(binary):
         return [tests]
     found = [name for name, why in reasons(binary).items() if SELECTED_BY_PREFIX.fullmatch(why) and name.startswith(tests.prefix)]

@@ -102,6 +102,7 @@ fn neither_the_order_of_a_map_nor_a_new_field_is_a_difference_and_an_idle_log_re
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_changed_update_is_named_and_the_chosen_copy_outlasts_restarts() {
     run_bank(2, THREE_VOTERS, PLAIN, async |bank| {
         let order = async || {
@@ -166,6 +167,7 @@ fn a_lone_replica_notices_that_its_replay_gives_another_state() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_replica_with_another_update_votes_and_never_leads_for_long() {
     run_bank(11, THREE_VOTERS, PLAIN, async |bank| {
         bank.deposit(1, 10).await;
@@ -202,6 +204,7 @@ fn an_acknowledgement_admits_one_change_of_update_and_is_needed_only_once() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_restart_from_a_snapshot_does_not_hide_a_difference_in_an_idle_group() {
     let setup =
         BankSetup { snapshot_interval: Duration::from_micros(1), keep_entries: 1_000, ..THREE_VOTERS };

@@ -9,6 +9,7 @@ use crate::compared_replicas::bank::{Command, DEADLINE, FRAGILE, PLAIN, THREE_VO
 const PART: &str = "service/synod/machines/bank";
 
 #[test]
+#[ignore = "medium"]
 fn a_panic_is_named_by_status_and_backups_until_a_program_applies_the_command() {
     run_bank(1, THREE_VOTERS, FRAGILE, async |bank| {
         bank.deposit(1, 10).await;

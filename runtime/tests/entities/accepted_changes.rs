@@ -350,6 +350,7 @@ async fn starts(world: &World, program: Kinds) -> bool {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_host_starts_only_with_an_accepted_change_or_a_roll_back() {
     run_cluster(&["a"], 1, async |world| {
         seconds(3).await;

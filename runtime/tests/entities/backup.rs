@@ -400,6 +400,7 @@ impl Service for Tickets {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_service_of_the_program_gets_the_bytes_that_it_gave_until_it_has_stored_them() {
     run_cluster(&NAMES, 4, |world| async move {
         let data: Vec<u8> = (0..700_000u32).map(|number| (number % 251) as u8).collect();

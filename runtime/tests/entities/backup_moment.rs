@@ -110,6 +110,7 @@ async fn check(site: &Site, pools: &[Pool], file: &[u8]) {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_backup_has_each_write_with_all_earlier_ones_and_its_pause_ends_without_the_coordinator() {
     run(1, &[BANK, SHOP], |site| async move {
         let client = OrderedClient::start(&site).await;
@@ -191,6 +192,7 @@ impl Service for UnfinishedStart {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_backup_is_complete_after_a_repair_unless_the_member_may_have_a_part_alone() {
     run(1, &[BANK], |site| async move {
         for name in [COORDINATOR, "e"] {

@@ -72,6 +72,7 @@ pub(super) async fn divided(world: &World, shards: u32) -> World {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_send_from_before_a_division_is_not_overtaken() {
     run_cluster(&NAMES, 1, |world| async move {
         world.rest().await;
@@ -137,6 +138,7 @@ fn without_loss() -> RestoreOptions {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_closed_cluster_refuses_writes_through_restarts_until_it_is_opened() {
     run_cluster(&NAMES, 1, |world| async move {
         world.rest().await;
@@ -206,6 +208,7 @@ fn a_division_has_each_write_that_the_old_cluster_acknowledged() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_division_needs_a_backup_during_which_all_members_were_closed() {
     run_cluster(&NAMES, 1, |world| async move {
         world.rest().await;

@@ -214,6 +214,7 @@ fn a_new_backup_lacks_the_data_and_an_older_one_is_erased_again() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn messages_right_behind_an_erasure_find_a_new_entity() {
     with_persons(DAY, async |world| {
         let (it, entities) = (person(&world, "one"), world.entities());

@@ -155,6 +155,7 @@ fn the_test_kit_lets_an_entity_expire() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn the_used_ids_of_removed_entities_do_not_add_up() {
     for (seed, parity) in SEEDS.into_iter().zip([0, 1]).chain(SEEDS.into_iter().zip([1, 0])) {
         with_parcels(seed, &["a"], async |cluster| {
@@ -175,6 +176,7 @@ fn the_used_ids_of_removed_entities_do_not_add_up() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn no_seed_repeats_the_key_of_a_call_for_a_reused_id() {
     for seed in synod::sim::seeds(1..3).flat_map(|seed| [seed, FIRST_RUN_SEED + 3 * (seed % 1_000) + 2]) {
         with_parcels(seed, &NAMES, async |cluster| {

@@ -174,6 +174,7 @@ fn a_new_reader_copies_the_states_page_by_page_across_writes_and_a_failover() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_failing_projection_is_shown_and_gets_a_reset_once_the_feed_has_dropped_its_events() {
     run(2, |world| async move {
         world.restart(with_feed(4)).await;
@@ -212,6 +213,7 @@ fn a_failing_projection_is_shown_and_gets_a_reset_once_the_feed_has_dropped_its_
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_restart_repeats_nothing_and_a_host_without_the_feed_causes_a_reset() {
     run(3, |world| async move {
         world.restart(with_feed(64)).await;
@@ -270,6 +272,7 @@ fn a_replaced_host_does_not_reset_a_sink_that_is_ahead_of_it() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn offsets_from_before_a_restore_get_a_reset_whether_they_are_ahead_or_reused() {
     run_cluster(&NAMES, 5, |world| async move {
         world.restart(with_feed(64)).await;

@@ -197,6 +197,7 @@ async fn amounts(world: &World, id: &str) -> Vec<(u64, u64)> {
 
 /// After the restart, a run has the record, and only the log has its last event.
 #[test]
+#[ignore = "medium"]
 fn a_history_is_read_if_its_record_is_partly_in_the_page_cache() {
     let kinds = |budget| bank().with_history("savings").with_memory_budget(budget);
     run(1, kinds(0), async |world| {
@@ -211,6 +212,7 @@ fn a_history_is_read_if_its_record_is_partly_in_the_page_cache() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_bug_in_apply_is_rolled_back_and_rebuilt_to_the_cent() {
     // Hosts read all from their disks.
     run(2, bank(), async |world| {
@@ -241,6 +243,7 @@ fn a_bug_in_apply_is_rolled_back_and_rebuilt_to_the_cent() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn events_of_a_program_without_history_are_never_rebuilt_away() {
     run(0, bank().with_history("savings"), async |world| {
         deposit(world, "ada", 1, 2).await;
@@ -284,6 +287,7 @@ fn a_history_has_what_took_effect_until_its_entity_is_erased() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_history_shows_wide_integers_as_an_export_does() {
     run(0, Kinds::default().entity::<Treasury>().with_history("treasury"), async |world| {
         let ada = world.node("writer").entities_of::<Treasury>().unwrap().get("ada");
@@ -342,6 +346,7 @@ fn a_rebuild_repairs_projections_and_indexes() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_new_version_of_a_renamed_kind_goes_on_from_a_base() {
     run(0, bank().with_history("savings"), async |world| {
         deposit(world, "ada", 2, 2).await;
@@ -363,6 +368,7 @@ async fn exported(world: &World, kinds: Kinds) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "medium"]
 fn an_export_has_histories_until_their_erasure_and_an_import_names_their_loss() {
     run(0, bank().with_history_for("savings", Duration::from_secs(3_600)), async |world| {
         let ada = accounts(world).get("ada");
@@ -414,6 +420,7 @@ fn a_state_of_an_old_version_goes_out_in_the_new_one_and_comes_back_as_a_base() 
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_client_names_no_caller() {
     run(0, faulty_bank().with_history("savings").open_to_clients("savings"), async |world| {
         let eve = Principal::new("idp", "eve");

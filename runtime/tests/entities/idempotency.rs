@@ -8,6 +8,7 @@ use synod::services::entities::{EntityCall, IdempotencyError, WorkflowOptions};
 use crate::entities::workflows::job::{Mishap, kinds, seconds, with_jobs};
 
 #[test]
+#[ignore = "medium"]
 fn a_key_is_good_for_one_message_until_it_expires() {
     with_jobs(async |site| {
         let kinds = kinds(&site.outside, WorkflowOptions::default()).with_keys_kept(Duration::from_secs(60));

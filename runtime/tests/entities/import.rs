@@ -280,6 +280,7 @@ async fn assert_refused(world: &World, line: &str, mode: ImportMode, cause: &str
 }
 
 #[test]
+#[ignore = "medium"]
 fn generated_values_come_back_equal_in_other_shards() {
     run(1, async |mut world, node| {
         let sample =

@@ -158,6 +158,7 @@ fn each_entity_is_visited_once_through_crashes() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_visit_that_was_not_recorded_is_not_repeated() {
     run(0, program().with_keys_kept(Duration::from_secs(1)), async |world, invoices| {
         let (ids, job) = (issue(&invoices, "acme", 3).await, invoices.job("raise").per_second(1));
@@ -203,6 +204,7 @@ fn a_job_lists_each_entity_once_across_a_division() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn visits_wait_for_a_rollout_and_bring_no_entity_back() {
     let earlier = Kinds::default().entity::<EarlierInvoice>();
     run(0, earlier.clone(), async |world, invoices| {
@@ -341,6 +343,7 @@ fn a_job_outlives_the_disk_of_its_host() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn clients_of_an_open_kind_reach_no_job_and_send_no_visit() {
     run(0, program().open_to_clients("invoice"), async |world, invoices| {
         let (ids, client) = (issue(&invoices, "acme", 3).await, world.client(SHARDS).await);
@@ -387,6 +390,7 @@ fn long_ids_with_a_placement_key_fit_into_small_log_entries() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_trial_reads_the_rows_of_a_job_and_repeats_no_example() {
     run(0, program(), async |world, invoices| {
         issue(&invoices, "acme", 30).await;

@@ -247,6 +247,7 @@ fn each_backup_move_and_restore_ends_under_steady_writes() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn neither_a_backup_nor_a_transfer_waits_for_a_merge() {
     run_cluster(&NAMES, 1, async |world| {
         fill(&world, 0, 30).await;

@@ -172,6 +172,7 @@ fn each_message_keeps_its_order_also_if_it_persists_nothing() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn calls_that_wait_for_room_keep_their_order() {
     const CALLS: u32 = 12_000;
     run_with(kinds(), 8 << 20, 1, |world| async move {

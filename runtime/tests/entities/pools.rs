@@ -124,6 +124,7 @@ fn a_pool_works_and_its_sends_wait_while_all_hosts_of_another_are_down() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_send_waits_for_its_pool_also_under_an_owner_with_an_old_directory() {
     let (bank, shop) = (Pool { shards: 1, ..BANK }, Pool { founders: &["d"], shards: 1, ..SHOP });
     run(2, &[bank, Pool { kinds: &["cart"], ..shop }], |site| async move {

@@ -199,6 +199,7 @@ impl From<whole::Guest> for split::Guest {
 }
 
 #[test]
+#[ignore = "medium"]
 fn running_workflows_read_the_states_that_an_earlier_version_has_stored() {
     run_cluster(&NAMES, 1, async |world| {
         begin_with(&world, kinds::<whole::Guest>()).await;

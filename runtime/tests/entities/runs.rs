@@ -60,6 +60,7 @@ fn a_stored_byte_is_written_under_five_times_and_deletes_free_it_by_themselves()
 }
 
 #[test]
+#[ignore = "medium"]
 fn flushes_pass_a_slow_merge_until_runs_are_too_many_and_a_purge_clears_all() {
     run_cluster(&["a"], 1, async |world| {
         let (mut model, speed) = (begin(&world).await, world.simulation.disk_speed(&named("a")));

@@ -271,6 +271,7 @@ fn after_a_roll_back_the_events_stay_from_which_the_later_program_computes_a_fie
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_host_keeps_those_events_as_soon_as_the_later_program_starts_elsewhere() {
     run_cluster(&NAMES, 1, async |world| {
         seconds(3).await;

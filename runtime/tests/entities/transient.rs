@@ -107,6 +107,7 @@ fn messages_keep_their_order_and_limits_are_told() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn an_entity_with_a_full_mailbox_delays_no_other_and_gets_its_messages_in_order() {
     run_cluster(&NAMES, 3, |world| async move {
         world.rest().await;
@@ -122,6 +123,7 @@ fn an_entity_with_a_full_mailbox_delays_no_other_and_gets_its_messages_in_order(
 }
 
 #[test]
+#[ignore = "medium"]
 fn an_ask_to_a_killed_host_ends_when_the_host_is_suspected_and_the_next_one_is_served() {
     run_cluster(&NAMES, 4, |world| async move {
         world.rest().await;

@@ -50,6 +50,7 @@ impl Projection for Witness {
 }
 
 #[test]
+#[ignore = "medium"]
 fn only_the_original_runs_reminders_jobs_projections_and_calls() {
     run_cluster(&NAMES, 0, async |world| {
         sleep(Duration::from_secs(3)).await;

@@ -108,6 +108,7 @@ async fn problems(world: &World) -> String {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_value_is_free_once_its_owner_gives_it_up_in_any_way() {
     run(0, declared(), async |world, node| {
         for id in ["deleted", "erasing", "cleared", "erased"] {
@@ -133,6 +134,7 @@ fn a_value_is_free_once_its_owner_gives_it_up_in_any_way() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn no_message_sets_a_value_without_its_claim() {
     run(0, declared(), async |world, node| {
         let (ann, change) = (player(&node, "ann"), |nick| PLAYER_NICK.change("ann", Some(nick)));
@@ -149,6 +151,7 @@ fn no_message_sets_a_value_without_its_claim() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn two_owners_swap_their_values_and_no_others() {
     run(0, declared(), async |world, node| {
         for id in ["a", "b", "c"] {
@@ -168,6 +171,7 @@ fn two_owners_swap_their_values_and_no_others() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn stored_values_get_claims_and_a_duplicate_keeps_its_value_taken() {
     run(0, Kinds::default().entity::<Earlier>().with_unique(&UNDECLARED), async |world, node| {
         for (id, nick) in [("a", "twin"), ("b", "twin"), ("c", "")] {

@@ -156,6 +156,7 @@ fn racing_claims_under_faults_leave_each_value_with_exactly_the_person_that_has_
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_change_takes_a_value_as_soon_as_its_release_is_acknowledged() {
     run(1, async |_, node| {
         for number in 0..40 {
@@ -168,6 +169,7 @@ fn a_change_takes_a_value_as_soon_as_its_release_is_acknowledged() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_workflow_takes_a_value_as_soon_as_its_release_is_acknowledged() {
     run(1, async |_, node| {
         let people = node.entities_of::<Person>().unwrap();

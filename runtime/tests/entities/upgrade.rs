@@ -128,6 +128,7 @@ fn a_node_without_a_cluster_and_entities_needs_no_migration() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_migrated_log_is_replayed_with_both_forms_of_rounds_and_its_keys_expire() {
     for (recording, founders) in OLD_LEDGERS {
         let migrations_left = Cell::new(NAMES.len());

@@ -17,6 +17,7 @@ const FOUNDERS: [&str; 3] = ["a", "b", "c"];
 const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
+#[ignore = "medium"]
 fn founders_without_votes_find_the_voters_after_they_restart_together() {
     simulate(1, &NAMES, |simulation| async move {
         let nodes = SimNodes::new(simulation);

@@ -127,6 +127,7 @@ async fn small_backup(simulation: &Simulation) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_backup_has_the_writes_and_deletions_that_the_asked_node_missed() {
     simulate(1, &NAMES, |simulation| async move {
         let old = OLD.start(&simulation, OLD.voters).await;

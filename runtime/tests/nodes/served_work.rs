@@ -108,6 +108,7 @@ fn a_broken_link_keeps_the_leader_from_stopping_and_one_end_from_serving() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn failed_calls_are_named_and_a_dead_pool_closes_no_node() {
     SimCluster::run(1, &["a", "b", "c", "x"], member, async |cluster| {
         let node = cluster.node("a").await;

@@ -354,6 +354,7 @@ impl Service for Stuck {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_move_that_begins_while_a_member_is_late_needs_its_target() {
     run(&["a", "b", "c", "w", "x", "y", "z"], async |cluster, node| {
         let host = cluster.node("z").await.0;

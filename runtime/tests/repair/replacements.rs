@@ -27,6 +27,7 @@ async fn replace(site: &Site, old: Name, new: Name) {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_node_that_comes_after_a_removal_gets_the_votes() {
     async fn test(site: &Site) {
         remove(site, "c").await;

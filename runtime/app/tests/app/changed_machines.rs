@@ -226,6 +226,7 @@ fn a_state_machine_on_chosen_nodes_has_the_same_guard() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn no_command_leaves_a_chosen_node_while_the_first_map_is_down() {
     let mut nodes = Vec::from(["a", "b", "c"].map(|name| (name, chosen::<First> as MakeApp)));
     nodes.push(("voter", || App::new("test")));

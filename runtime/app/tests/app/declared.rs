@@ -167,6 +167,7 @@ impl Operator {
 }
 
 #[test]
+#[ignore = "medium"]
 fn declared_data_serves_at_a_node_without_a_vote_and_survives_each_disk() {
     operate(1, &NODES[..4], DECLARING, async |mut operator| {
         for name in ["a", "b"] {
@@ -183,6 +184,7 @@ fn declared_data_serves_at_a_node_without_a_vote_and_survives_each_disk() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_state_machine_is_added_after_its_clusters_founder_has_left_and_follows_the_next_voter() {
     operate(2, &NODES[..3], Deployment { voters: &["a"], ..PLAIN }, async |mut operator| {
         operator.drain("a").await;

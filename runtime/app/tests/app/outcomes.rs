@@ -257,6 +257,7 @@ async fn has_trace(node: &Node, mails: &Mails, id: &str) -> bool {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_failed_request_is_unknown_after_each_call_with_an_effect_and_after_no_other() {
     run(1, async |cluster, mails| {
         cluster.sleep(5 * SECOND).await;

@@ -155,6 +155,7 @@ fn a_damaged_block_fails_the_read_and_never_shortens_it() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn an_entity_with_only_rows_is_listed_shown_and_erased() {
     run_cluster(&NAMES, 1, async |world| {
         world.restart(Some(kinds(0))).await;

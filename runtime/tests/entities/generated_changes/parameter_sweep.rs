@@ -191,6 +191,7 @@ fn assert_answer(answer: Answer, sent: &Arguments, host: &Program, may_run: bool
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_call_gets_all_its_arguments_or_is_not_executed() {
     for_each_seed(0..1, |seed| {
         run_cluster(&["a"], seed, async |world| {
@@ -241,6 +242,7 @@ fn check_asks_to_list_a_removed_parameter() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_stored_message_may_lose_an_added_parameter_and_waits_after_a_rename() {
     run_cluster(&["a"], 1, async |world| {
         let order = || world.node("writer").entities_of::<first::Order>().unwrap().get("one");

@@ -29,6 +29,7 @@ fn an_omitted_field_is_not_reset() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn unique_values_move_in_cycles_and_chains_but_not_from_an_owner_that_stays() {
     let ids = ["a", "b", "c", "d"];
     // The addresses of the four guests, each of which begins with its id, and what they have after the import.

@@ -24,6 +24,7 @@ pub(super) fn remaining(world: &World, host: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_build_takes_in_the_writes_and_deletions_that_happen_meanwhile() {
     with_items(2, kinds::<Unindexed>(), async |world| {
         let ids = fill_one_shard(&world, 900).await;

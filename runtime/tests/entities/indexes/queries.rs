@@ -66,6 +66,7 @@ fn values_prefixes_and_ranges_come_sorted_in_pages_also_from_sleeping_entities_o
 }
 
 #[test]
+#[ignore = "medium"]
 fn only_stored_entities_have_entries_also_after_a_restore() {
     with_items(2, kinds::<Item>(), async |world| {
         fill(&world, (0..20).map(|it| (it, it.to_string()))).await;
@@ -105,6 +106,7 @@ fn entries_follow_their_shards_to_new_hosts_and_empty_disks() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_client_queries_only_an_open_kind_and_nobody_gets_a_page_without_all_shards() {
     with_items(0, kinds::<Item>(), async |world| {
         set(&world, "one", &[]).await;
@@ -135,6 +137,7 @@ fn a_query_sees_all_of_an_acknowledged_transaction_and_nothing_of_an_aborted_one
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_host_that_has_lost_its_shard_does_not_answer() {
     with_items(0, kinds::<Item>(), async |world| {
         let (query, id) = (items(&world).index(ItemByCount), id_in("item", "id", 0));

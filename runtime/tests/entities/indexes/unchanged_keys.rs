@@ -13,6 +13,7 @@ use crate::entities::indexes::versions::with_one_host;
 use crate::entities::world::NAMES;
 
 #[test]
+#[ignore = "medium"]
 fn an_awake_entity_reads_its_stored_keys_again_only_if_they_change() {
     with_one_host(kinds::<Item>().with_memory_budget(16 << 10), async |world| {
         let reruns = || world.gauge("d", r#"synod_entity_reruns_total{pool="default"}"#);
@@ -38,6 +39,7 @@ fn an_awake_entity_reads_its_stored_keys_again_only_if_they_change() {
 
 /// The build skips an entity that changes during its step.
 #[test]
+#[ignore = "medium"]
 fn during_a_build_each_turn_writes_the_keys() {
     with_items(2, kinds::<Unindexed>(), async |world| {
         let ids = fill_one_shard(&world, 900).await;

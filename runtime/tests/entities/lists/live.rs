@@ -38,6 +38,7 @@ fn watches(world: &World) -> u64 {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_page_is_refilled_and_displaced_and_ignores_writes_beyond_it() {
     with_tickets(1, async |world| {
         for amount in [10, 20, 30, 40] {
@@ -75,6 +76,7 @@ fn a_page_is_refilled_and_displaced_and_ignores_writes_beyond_it() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_write_that_is_staged_while_the_watch_is_set_reaches_the_reader() {
     with_tickets(1, async |world| {
         let tickets = tickets(&world);
@@ -95,6 +97,7 @@ fn a_write_that_is_staged_while_the_watch_is_set_reaches_the_reader() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn columns_follow_the_listed_entities_and_let_go_of_the_others() {
     with_tickets(1, async |world| {
         let tickets = tickets(&world);
@@ -115,6 +118,7 @@ fn columns_follow_the_listed_entities_and_let_go_of_the_others() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_list_waits_through_another_version_of_its_index_and_a_bad_one_ends() {
     with_tickets(1, async |world| {
         let mut bad = tickets(&world).index(TicketByStatus).live();
@@ -142,6 +146,7 @@ fn a_list_waits_through_another_version_of_its_index_and_a_bad_one_ends() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_page_with_large_columns_ends_early_and_grows_again() {
     with_tickets(1, async |world| {
         let tickets = tickets(&world);
@@ -162,6 +167,7 @@ fn a_page_with_large_columns_ends_early_and_grows_again() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn many_different_lists_take_turns() {
     with_tickets(1, async |world| {
         set(&world, "red:1", 0, 1).await;

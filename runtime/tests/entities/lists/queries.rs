@@ -21,6 +21,7 @@ fn is_invalid<T>(result: Result<T, IndexError>, words: &str) -> bool {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_placed_index_gives_only_the_entries_and_takes_only_the_cursors_of_its_key() {
     with_tickets(1, async |world| {
         let ids = ["red", "red:1", "red:2", "red2:1", "re:1", ":1", "blue:red"];
@@ -43,6 +44,7 @@ fn a_placed_index_gives_only_the_entries_and_takes_only_the_cursors_of_its_key()
 }
 
 #[test]
+#[ignore = "medium"]
 fn pages_between_cursors_have_no_gap_and_no_overlap() {
     with_tickets(1, async |world| {
         for amount in [10, 20, 30, 40] {
@@ -76,6 +78,7 @@ fn pages_between_cursors_have_no_gap_and_no_overlap() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn totals_are_exact_in_one_shard_and_in_several() {
     for seed in SEEDS {
         with_tickets(seed, async |world| {
@@ -120,6 +123,7 @@ fn totals_are_exact_in_one_shard_and_in_several() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn columns_come_from_sleeping_entities_too_and_change_none() {
     for seed in SEEDS {
         with_tickets(seed, async |world| {

@@ -51,6 +51,7 @@ fn a_reader_leaves_a_host_that_is_killed_paused_drained_or_cut_off() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_change_that_is_never_committed_is_never_seen() {
     with_rooms(1, async |world| {
         let (id, host, _) = hosted_room(&world).await;
@@ -130,6 +131,7 @@ fn a_node_writes_and_reads_over_slow_links() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_cursor_from_before_a_restore_is_refused() {
     with_rooms(1, async |world| {
         // The backup has the log of followed keys, so the revisions of both cursors are equal.

@@ -68,6 +68,7 @@ fn a_change_at_any_moment_of_the_first_ask_arrives() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_reader_that_joins_others_has_each_acknowledged_write() {
     with_rooms(1, async |world| {
         let room = room(&world, "one");

@@ -274,6 +274,7 @@ fn an_operator_resolves_only_what_was_lost_with_a_shard() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_shard_that_stays_down_locks_no_further_entities_and_a_retry_claims_no_abort() {
     run(8, |bank| async move {
         let (ann, bob, eve) =
@@ -306,6 +307,7 @@ fn a_timeout_is_unknown_while_the_transaction_may_commit() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn the_first_transaction_after_the_loss_of_a_shard_locks_nothing() {
     run(1, |bank| async move {
         let accounts = [0, 1, 2].map(|shard| bank.account("ann", shard));

@@ -15,6 +15,7 @@ fn failed<T>(position: usize, cause: Cause) -> Result<T, TransactionError> {
 }
 
 #[test]
+#[ignore = "medium"]
 fn included_messages_take_effect_with_their_handler_or_not_at_all_wherever_they_live() {
     run(2, |bank| async move {
         for (own, other) in PLACES {
@@ -74,6 +75,7 @@ fn a_message_that_cannot_include_fails_whole_and_the_host_says_why() {
 
 /// The payer's shard is the first of the chain, and its lock delays the attempt while the including account changes.
 #[test]
+#[ignore = "medium"]
 fn a_refusal_counts_only_if_the_handler_still_includes_the_message() {
     for (change, restarts, expected) in
         [(-45, false, Ok([10, 5])), (-30, false, Err(Some(Lacks(10)))), (-45, true, Err(None))]

@@ -16,6 +16,7 @@ trait Nowhere {
 }
 
 #[test]
+#[ignore = "medium"]
 fn an_error_or_a_panic_aborts_all_and_fails_no_other_transaction() {
     for seed in [1, 2] {
         run(seed, |bank| async move {
@@ -127,6 +128,7 @@ fn an_entity_that_is_named_twice_sees_its_own_events_rows_and_deletion() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_key_gives_the_first_reply_although_the_handlers_would_now_answer_otherwise() {
     run(2, |bank| async move {
         for (from, to) in PAIRS {

@@ -28,6 +28,7 @@ trait LaterVault {
 }
 
 #[test]
+#[ignore = "medium"]
 fn another_order_pays_once_and_gets_the_first_reply_in_that_order() {
     run(2, |bank| async move {
         for (from, to) in PAIRS {
@@ -106,6 +107,7 @@ fn an_operator_cannot_commit_a_refusal_that_is_looking_for_its_key() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn an_old_key_stops_a_possible_retry_unless_another_entity_has_its_answers() {
     run(1, |bank| async move {
         for (from, to) in PAIRS {

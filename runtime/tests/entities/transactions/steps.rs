@@ -38,6 +38,7 @@ fn a_step_takes_effect_once_and_a_cancel_waits_for_its_result() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_workflow_that_a_transaction_starts_is_found_at_once() {
     run(1, |bank| async move {
         for (one, other) in [("a", "b"), ("a", "c"), ("b", "c")] {
@@ -57,6 +58,7 @@ fn a_workflow_that_a_transaction_starts_is_found_at_once() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_change_of_a_workflow_waits_for_a_lock() {
     run(1, |bank| async move {
         let ann = bank.funded("ann", 0, 20).await;

@@ -79,6 +79,7 @@ fn assert_says(page: &Value, words: &str) {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_calm_cluster_shows_its_calls_and_only_an_operator_sees_their_names() {
     run(async |_, node| {
         let top = under_load(node, "/work/secret/5", 4, page(node, "top")).await;

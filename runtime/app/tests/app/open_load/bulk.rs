@@ -37,6 +37,7 @@ async fn tell(cluster: &SimCluster, node: &str, count: u64, ledgers: u64, cost_u
 }
 
 #[test]
+#[ignore = "medium"]
 fn tells_outlast_their_deadline_while_the_shard_works() {
     beside_reads(1, async |cluster| {
         tell(cluster, "n1", 400, 100, 20_000).await;
@@ -55,6 +56,7 @@ async fn restart_all(cluster: &SimCluster) {
 
 /// The 26 seconds of work are more than a stop waits for.
 #[test]
+#[ignore = "medium"]
 fn tells_are_slowed_down_so_that_a_stop_of_all_nodes_loses_none() {
     run(
         1,
@@ -68,6 +70,7 @@ fn tells_are_slowed_down_so_that_a_stop_of_all_nodes_loses_none() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_stop_waits_for_tells_while_they_make_progress() {
     run(
         1,
@@ -160,6 +163,7 @@ fn a_loader_with_512_open_requests_is_never_refused() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn durable_sends_starve_no_asks() {
     beside_reads(1, async |cluster| {
         ledger(cluster, "n1", "source").await.flood(600_u64).await.unwrap();
@@ -168,6 +172,7 @@ fn durable_sends_starve_no_asks() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn the_steps_of_a_workflow_starve_no_asks() {
     beside_reads(1, async |cluster| {
         ledger(cluster, "n1", "steps").await.add_in_steps(500_u64).start("run").await.unwrap();
@@ -187,6 +192,7 @@ impl Calculator {
 }
 
 #[test]
+#[ignore = "medium"]
 fn busy_actors_cause_no_election() {
     for (actors, asks) in [(1, 100), (50, 2)] {
         run(

@@ -107,6 +107,7 @@ fn with_tally(test: impl AsyncFnOnce(&SimCluster)) {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_burst_of_slow_commands_causes_no_election_and_delays_no_shard() {
     with_tally(async |cluster| {
         let burst = offer(cluster, Duration::from_millis(20), Duration::ZERO, 150);
@@ -117,6 +118,7 @@ fn a_burst_of_slow_commands_causes_no_election_and_delays_no_shard() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_busy_protocol_keeps_its_order_and_leaves_time_for_raft() {
     with_tally(async |cluster| {
         let node = cluster.node(&leader(cluster).await).await;

@@ -36,6 +36,7 @@ fn expect_share(shards: u32, ledgers: u64, factor: f64, share: f64) {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_third_too_much_costs_only_the_excess() {
     expect_share(1, 1, 1.3, 0.8);
 }

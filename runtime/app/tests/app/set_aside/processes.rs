@@ -124,6 +124,7 @@ impl Host {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_step_that_aborts_three_times_waits_for_its_release() {
     let mut host = Host::start("600");
     host.act("bad", "import");

@@ -18,6 +18,7 @@ async fn act(node: &Node, id: &str, what: &str) -> Result<u64, AskError> {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_quarantine_outlasts_all_nodes_and_loses_no_reminder_ask_or_workflow() {
     let start = |boot| app().start_simulated(boot, "");
     SimCluster::run(1, &NODES, start, async |cluster| {

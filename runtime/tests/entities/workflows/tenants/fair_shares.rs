@@ -17,6 +17,7 @@ async fn notify(shop: &Shop, tenant: &str, count: usize, ms: u64, is_expected: b
 }
 
 #[test]
+#[ignore = "medium"]
 fn hanging_calls_stop_neither_another_tenant_nor_another_workflow() {
     with_shop(1, 4, async |shop| {
         notify(shop, "dead", 20, HANGS, false).await;
@@ -30,6 +31,7 @@ fn hanging_calls_stop_neither_another_tenant_nor_another_workflow() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn waiting_workflows_leave_memory_and_keep_their_order() {
     with_shop(1, 2, async |shop| {
         notify(shop, "busy", 2, 4_000, false).await;
@@ -46,6 +48,7 @@ fn waiting_workflows_leave_memory_and_keep_their_order() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn an_orderly_stop_lets_running_calls_end_and_stores_their_results() {
     with_shop(1, 3, async |shop| {
         notify(shop, "acme", 6, 2_000, false).await;
@@ -59,6 +62,7 @@ fn an_orderly_stop_lets_running_calls_end_and_stores_their_results() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_stop_of_all_nodes_stores_the_result_of_a_running_call() {
     with_shop(1, 3, async |shop| {
         notify(shop, "acme", 1, 2_000, false).await;
@@ -89,6 +93,7 @@ fn status_names_the_entity_and_the_key_and_fails_only_for_unexpected_trouble() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_restart_of_all_hosts_runs_each_parked_call() {
     with_shop(1, 2, async |shop| {
         notify(shop, "busy", 40, 500, false).await;

@@ -16,6 +16,7 @@ use crate::entities::world::{ALL, NAMES};
 const CALLS_MAX: usize = 1_024;
 
 #[test]
+#[ignore = "medium"]
 fn workflows_and_routes_of_all_nodes_share_the_permits() {
     with_shop(1, CALLS_MAX, async |shop| {
         let mut workflows = Vec::new();
@@ -36,6 +37,7 @@ fn workflows_and_routes_of_all_nodes_share_the_permits() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_rate_is_reached_and_not_exceeded() {
     with_shop(1, CALLS_MAX, async |shop| {
         assert_paid(&shop.charge_many("acme", 600, Service::Mail, 5).await).await;
@@ -46,6 +48,7 @@ fn a_rate_is_reached_and_not_exceeded() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_rolling_deploy_keeps_the_limit_and_repeats_no_call() {
     with_shop(1, CALLS_MAX, async |shop| {
         let workflows = shop.charge_many("acme", 45, Service::Bank, 2_000).await;
@@ -62,6 +65,7 @@ fn a_rolling_deploy_keeps_the_limit_and_repeats_no_call() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn the_calls_of_a_killed_node_count_and_are_repeated_with_their_keys() {
     for has_gate in [true, false] {
         with_shop(1, CALLS_MAX, async |shop| {
@@ -83,6 +87,7 @@ fn the_calls_of_a_killed_node_count_and_are_repeated_with_their_keys() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn the_next_gate_counts_a_call_that_a_stop_has_cut_off() {
     with_shop(1, CALLS_MAX, async |shop| {
         let workflows = shop.charge_many("acme", 6, Service::Bank, 3_900).await;
@@ -95,6 +100,7 @@ fn the_next_gate_counts_a_call_that_a_stop_has_cut_off() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_cancel_ends_the_wait_also_on_the_next_host() {
     with_shop(1, CALLS_MAX, async |shop| {
         let node = shop.world.node("writer");
@@ -119,6 +125,7 @@ fn a_cancel_ends_the_wait_also_on_the_next_host() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_call_that_was_queued_and_has_begun_is_not_reported_as_not_executed() {
     with_shop(1, CALLS_MAX, async |shop| {
         shop.charge_many("acme", 3, Service::Bank, 3_000).await;
@@ -133,6 +140,7 @@ fn a_call_that_was_queued_and_has_begun_is_not_reported_as_not_executed() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn an_interrupted_erased_or_dropped_call_counts_as_the_longest_one() {
     with_shop(1, CALLS_MAX, async |shop| {
         let (node, began) = (shop.world.node("writer"), Instant::now());
@@ -150,6 +158,7 @@ fn an_interrupted_erased_or_dropped_call_counts_as_the_longest_one() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_call_whose_connection_breaks_counts_as_the_longest_one() {
     with_shop(1, CALLS_MAX, async |shop| {
         shop.charge_many("acme", 6, Service::UnreliableBank, 3_000).await;
@@ -159,6 +168,7 @@ fn a_call_whose_connection_breaks_counts_as_the_longest_one() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn an_erased_waiter_takes_no_permit() {
     with_shop(1, CALLS_MAX, async |shop| {
         let workflows = shop.charge_many("acme", 9, Service::Bank, 4_000).await;
@@ -174,6 +184,7 @@ fn an_erased_waiter_takes_no_permit() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn stalled_calls_of_a_stream_keep_the_limit_and_free_it_when_they_end() {
     with_shop(1, CALLS_MAX, async |shop| {
         let workflow = shop.order("acme:1").charge_all(30).start("w").await.unwrap();
@@ -183,6 +194,7 @@ fn stalled_calls_of_a_stream_keep_the_limit_and_free_it_when_they_end() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_parked_call_that_has_lost_a_race_keeps_its_place() {
     with_shop(1, CALLS_MAX, async |shop| {
         shop.charge_many("acme:first", 3, Service::Bank, 4_000).await;
@@ -194,6 +206,7 @@ fn a_parked_call_that_has_lost_a_race_keeps_its_place() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn the_waiters_of_a_limit_do_not_fill_the_host() {
     with_shop(1, 5, async |shop| {
         for n in 0..5 {
@@ -210,6 +223,7 @@ fn the_waiters_of_a_limit_do_not_fill_the_host() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn two_limits_with_one_name_pause_the_workflow() {
     with_shop(1, CALLS_MAX, async |shop| {
         assert_paid(&[shop.charge("acme:1", Service::Bank, 10).await]).await;
@@ -221,6 +235,7 @@ fn two_limits_with_one_name_pause_the_workflow() {
 }
 
 #[test]
+#[ignore = "medium"]
 fn a_failed_request_of_a_route_keeps_its_permit() {
     with_shop(1, CALLS_MAX, async |shop| {
         let (node, began) = (shop.world.node("writer"), Instant::now());
