@@ -17,12 +17,11 @@ use openraft::errors::{
 };
 use openraft::impls::leader_id_adv::LeaderId;
 use openraft::impls::{
-    BoxedErrorSource, EmptyNode, Entry, InlineBatch, OneshotResponder, TokioRuntime, Vote,
+    BoxedErrorSource, ChangeMembers, EmptyNode, Entry, InlineBatch, Membership, OneshotResponder,
+    TokioRuntime, Vote,
 };
 use openraft::network::RPCOption;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse};
 use openraft::storage::{EntryResponder, IOFlushed, LogState, RaftLogStorage, RaftStateMachine};
 use openraft::vote::RaftLeaderId;
 use openraft::{
@@ -58,7 +57,9 @@ impl RaftTypeConfig for Types {
     type Term = u64;
     type LeaderId = LeaderId<u64, u64>;
     type Vote = Vote<Self::LeaderId>;
-    type Payload = EntryPayload<Write, u64, EmptyNode>;
+    type Membership = Membership<u64, EmptyNode>;
+    type MembershipEdit = ChangeMembers<u64, EmptyNode>;
+    type Payload = EntryPayload<Write, Self::Membership>;
     type Entry = Entry<<Self::LeaderId as RaftLeaderId>::Committed, Self::Payload>;
     type Responder<T>
         = OneshotResponder<Self, T>
@@ -250,7 +251,7 @@ impl RaftNetworkV2<Types> for Way {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         self.0.append_entries(rpc).await.map_err(unreachable)
     }
 
