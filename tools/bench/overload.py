@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Offers three processes more requests than they can serve, and prints a line of JSON for each run. For Linux.
 
-    cargo build --workspace --bin busy --bin shop
-    tools/bench/overload.py target/debug hot many postgres-hot postgres-many | tee runs.jsonl
+    cargo build --release --workspace --bin busy --bin shop
+    tools/bench/overload.py target/release hot many postgres-hot postgres-many | tee runs.jsonl
     tools/bench/overload_chart.py <runs.jsonl >docs/operations/overload.svg
 
 hot, many                      writes of 5 ms to one entity, or to 1,000 entities of one shard
