@@ -9,11 +9,11 @@ use bytes::Bytes;
 use synod::Node;
 use synod::driver::{Effected, Frozen, Host, Thaw, Thawed};
 use synod::env::{Clock, Env, Network, NetworkError, Open, Spawner};
+use synod::internal::storage::{SimDisk, Worker};
 use synod::node::NodeOperations;
 use synod::protocols::Timestamp;
 use synod::protocols::log::{Body, Entries};
 use synod::protocols::raft::{Config, Raft};
-use synod::internal::storage::{SimDisk, Worker};
 use synod::transport::memory::{Calm, MemoryTransport, Network as Hub, Process};
 use synod::transport::{Config as LinkConfig, Peer, StartError, Transport};
 
