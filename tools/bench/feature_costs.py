@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The processor time of each feature on three nodes, at two sizes, beside a plain event and beside PostgreSQL or Redis.
 
-    tools/bench/feature_costs.py target/release/costs             all groups of features, in about ten minutes
+    tools/bench/feature_costs.py target/release/costs             all groups of features, in about seven minutes
     tools/bench/feature_costs.py target/release/costs orders      one group
     tools/bench/feature_costs.py target/release/costs lists       delay, cost and memory of live lists
     tools/bench/feature_costs.py target/release/costs retention   memory and disk under a steady flow of entities that expire
